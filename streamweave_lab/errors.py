@@ -4,7 +4,7 @@ The messages use these words. A *graph* is a description of connected *nodes*, a
 run works on copies of the nodes, so the node that the user has put into the graph is only a "drawing". An *item* is a
 value that flows from node to node. An item on which a node fails can leave by that node's port `error`.
 
-Errors that also inherit the marker `Advice` are shown with their whole text, instead of their `repr`.
+Errors that also inherit the marker `WithRemedy` are shown with their whole text, instead of their `repr`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Literal
 
 from streamweave_lab.installation import extra_command
 from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.showing import Advice, show, show_error
+from streamweave_lab.showing import WithRemedy, show, show_error
 
 ProblemCode = Literal[
     "away",
@@ -247,7 +247,7 @@ class WentBackError(StateError):
     """A store or table lacks what it had confirmed, as after a failover to a replica that was behind."""
 
 
-class AwayError(StreamweaveError, ConnectionError, Advice):
+class AwayError(StreamweaveError, ConnectionError, WithRemedy):
     """A server cannot be reached, or cannot serve now. The run waits, shows this sentence, and tries again.
 
     The run waits at least `retry_after` seconds. The pauses between attempts grow to a quarter of a second, or with
@@ -259,11 +259,11 @@ class AwayError(StreamweaveError, ConnectionError, Advice):
         self.retry_after, self.backoff = retry_after, backoff
 
 
-class ServerError(StreamweaveError, Advice):
+class ServerError(StreamweaveError, WithRemedy):
     """A server refuses for a reason that waiting does not cure, such as a wrong password, topic or certificate."""
 
 
-class GapError(StreamweaveError, Advice):
+class GapError(StreamweaveError, WithRemedy):
     """A source has found that some of its input is gone, for example because it was too old for its server."""
 
 

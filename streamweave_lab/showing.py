@@ -75,7 +75,7 @@ def show_text(value: object, limit: int = LONGEST) -> str:
     return _join_up_to(_own_text_fragments(str, value, limit, _MAX_DEPTH), limit)
 
 
-class Advice:
+class WithRemedy:
     """A marker base class for errors whose text this package has written for people, ending in a remedy.
 
     `show_error` shows that text instead of the `repr`. If the text quotes a server's answer, the quote must stand in
@@ -92,7 +92,7 @@ def show_error(error: BaseException, limit: int = LONGEST_ERROR) -> str:
 
 
 def _error_text(error: BaseException, limit: int) -> str:
-    if issubclass(type(error), Advice):
+    if issubclass(type(error), WithRemedy):
         return f"{type(error).__name__}: {show_text(error, limit)}"
     is_plain_os_error = issubclass(type(error), OSError) and type(error).__str__ is OSError.__str__
     if is_plain_os_error and len(error.args) > 1:  # it has an error number and a text

@@ -2,6 +2,7 @@
 
 import ast
 import re
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -58,3 +59,10 @@ def test_no_line_of_the_package_has_several_decisions() -> None:
         for line, what in dense_lines(file.read_text(encoding="utf-8"))
     ]
     assert found == []
+
+
+def test_no_two_classes_outside_the_connectors_have_the_same_name() -> None:
+    files = [file for file in PACKAGE.rglob("*.py") if not file.is_relative_to(PACKAGE / "connectors")]
+    statements = [each for file in files for each in ast.parse(file.read_text(encoding="utf-8")).body]
+    names = Counter(each.name for each in statements if isinstance(each, ast.ClassDef))
+    assert [name for name, times in names.items() if times > 1] == []

@@ -37,9 +37,9 @@ ROOT = Path(__file__).parent.parent
 FILES: dict[str, tuple[type, ...]] = {
     "frontend/src/console/run/generated.ts": (
         messages.Topology,
-        messages.Content,
+        messages.FeedMessage,
         messages.Shard,
-        messages.Timeline,
+        messages.TimelineAnswer,
         messages.Visit,
     ),
     "frontend/src/console/run/generated_answers.ts": (
@@ -54,7 +54,7 @@ FILES: dict[str, tuple[type, ...]] = {
         GoingBack,
         Preview,
     ),
-    "frontend/lab/src/generated.ts": (runs.Row,),
+    "frontend/lab/src/generated.ts": (runs.PanelRow,),
 }
 """By file: the classes that it declares, together with all that they refer to."""
 

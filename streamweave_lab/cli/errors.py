@@ -31,7 +31,7 @@ from streamweave_lab.errors import (
 )
 from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.showing import did_you_mean, how_many, some_of
-from streamweave_lab.tracebacks.own_line import Owner, own_place, owner_of
+from streamweave_lab.tracebacks.own_line import CodeOwner, own_place, owner_of
 
 CLI_OPTIONS = {
     r"start without resume=": "start with --fresh",
@@ -150,7 +150,7 @@ def _user_code_that_exits(error: SystemExit) -> str:
     The exit code of such a call says nothing about a run: a library's `main()` exits with 0 after showing its help.
     """
     frames = traceback.extract_tb(error.__traceback__)
-    if isinstance(error, EndedBySignal) or not frames or owner_of(frames[-1].filename) is Owner.PACKAGE:
+    if isinstance(error, EndedBySignal) or not frames or owner_of(frames[-1].filename) is CodeOwner.PACKAGE:
         return ""
     file, line = own_place(error)
     return f"{file}, line {line}"

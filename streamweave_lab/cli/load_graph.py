@@ -41,7 +41,7 @@ from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.connector_base.checks import skipping_file_checks
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.tracebacks.own_line import Owner, own_place, owner_of
+from streamweave_lab.tracebacks.own_line import CodeOwner, own_place, owner_of
 from streamweave_lab.typehints import signature_of
 
 
@@ -81,7 +81,7 @@ class Spec:
 
 
 @dataclass(frozen=True)
-class Target:
+class NamedGraph:
     """A Graph that the command line names, or a function that returns one."""
 
     spec: Spec
@@ -137,7 +137,7 @@ def print_warning(text: str) -> None:
     say(f"warning: {text}", err=True)
 
 
-def load(text: str, config_class: str | None = None, warn: Callable[[str], object] = print_warning) -> Target:
+def load(text: str, config_class: str | None = None, warn: Callable[[str], object] = print_warning) -> NamedGraph:
     """Import the code that `text` names, and find the graph in it.
 
     `config_class` is the value of --config-class. Only the needed statements of a notebook run, and these must
@@ -148,7 +148,7 @@ def load(text: str, config_class: str | None = None, warn: Callable[[str], objec
     module, excerpt = _module_of(spec, warn, *extra_names)
     if excerpt:
         spec = replace(spec, name=excerpt.name)
-    return Target(spec, module, _find_graph(spec, module), excerpt)
+    return NamedGraph(spec, module, _find_graph(spec, module), excerpt)
 
 
 def _find_graph(spec: Spec, module: ModuleType) -> Any:
@@ -221,7 +221,7 @@ def _error_location(error: BaseException) -> str:
     if isinstance(error, SyntaxError) and error.filename and error.lineno:
         return f"{error.filename}, line {error.lineno}: "
     file, line = own_place(error)
-    return f"{file}, line {line}: " if owner_of(file) in (Owner.USER, Owner.THIRD_PARTY) else ""
+    return f"{file}, line {line}: " if owner_of(file) in (CodeOwner.USER, CodeOwner.THIRD_PARTY) else ""
 
 
 def _error_text(error: BaseException) -> str:

@@ -27,7 +27,7 @@ from streamweave_lab.cli.streams import whole_process
 from streamweave_lab.showing import did_you_mean
 
 
-class Entry(NamedTuple):
+class CommandEntry(NamedTuple):
     """Where a command is, and its line in the list of commands."""
 
     import_path: str
@@ -39,7 +39,7 @@ class Entry(NamedTuple):
 class LazyGroup(click.Group):
     """A group that imports only the command that is used, and turns its errors into a message and an exit code."""
 
-    def __init__(self, *args: Any, table: Mapping[str, Entry] | None = None, **kwargs: Any) -> None:
+    def __init__(self, *args: Any, table: Mapping[str, CommandEntry] | None = None, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.table = dict(table or {})
 
@@ -94,40 +94,44 @@ class LazyGroup(click.Group):
 PACKAGE = "streamweave_lab.cli.commands"
 
 COMMANDS = {
-    "quickstart": Entry(f"{PACKAGE}.quickstart:quickstart", "Open JupyterLab on the quickstart notebook."),
-    "course": Entry(f"{PACKAGE}.course:course", "Hand out the lessons, and check the students' solutions."),
-    "run": Entry(f"{PACKAGE}.run:run", "Run a graph in this terminal, or as a service."),
-    "validate": Entry(f"{PACKAGE}.validate:validate", "Check a graph, its configuration and its surroundings."),
-    "draw": Entry(f"{PACKAGE}.draw:draw", "Draw a graph as text, Mermaid or SVG."),
-    "status": Entry(f"{PACKAGE}.status:status", "Show the status of a run in another process."),
-    "explain": Entry(f"{PACKAGE}.status:explain", "Explain why a run is slow, stuck or not ready."),
-    "incidents": Entry(f"{PACKAGE}.incidents:incidents", "List what has gone wrong, in a run or in a store."),
-    "mute": Entry(f"{PACKAGE}.incidents:mute", "Mute an incident for a while, or declare it normal."),
-    "dead-letters": Entry(f"{PACKAGE}.repair:dead_letters", "List the dead letters of a run, by node and error."),
-    "reprocess": Entry(f"{PACKAGE}.repair:reprocess", "Give dead letters to the nodes that refused them."),
-    "discard": Entry(f"{PACKAGE}.repair:discard", "Give up dead letters, and count them as dropped."),
-    "set-aside": Entry(f"{PACKAGE}.repair:set_aside", "End the calls of a node that hang."),
-    "diagnose": Entry(f"{PACKAGE}.diagnose:diagnose", "Name the cause of a trouble, and the next runbook."),
-    "top": Entry(f"{PACKAGE}.top.command:top", "Watch a run live in the terminal."),
-    "drain": Entry(f"{PACKAGE}.remote:drain", "Finish the items in a run, then end it."),
-    "suspend": Entry(f"{PACKAGE}.remote:suspend", "Save a run's state and end it, to resume later."),
-    "stop": Entry(f"{PACKAGE}.remote:stop", "End a run now; items in flight are lost."),
-    "pause": Entry(f"{PACKAGE}.remote:pause", "Pause a run."),
-    "resume": Entry(f"{PACKAGE}.remote:resume", "Resume a paused run."),
-    "reload": Entry(f"{PACKAGE}.remote:reload", "Reload the configuration of a run."),
-    "preview": Entry(f"{PACKAGE}.config:preview", "Show what other settings would do to the next items."),
-    "tune": Entry(f"{PACKAGE}.tune:tune", "Change a concurrency, a lag or a pace while a graph runs."),
-    "checkpoint": Entry(f"{PACKAGE}.remote:checkpoint", "Save a checkpoint of a run now."),
-    "savepoint": Entry(f"{PACKAGE}.remote:savepoint", "Save the state of a run under a name, to go back to."),
-    "checkpoints": Entry(
+    "quickstart": CommandEntry(f"{PACKAGE}.quickstart:quickstart", "Open JupyterLab on the quickstart notebook."),
+    "course": CommandEntry(f"{PACKAGE}.course:course", "Hand out the lessons, and check the students' solutions."),
+    "run": CommandEntry(f"{PACKAGE}.run:run", "Run a graph in this terminal, or as a service."),
+    "validate": CommandEntry(f"{PACKAGE}.validate:validate", "Check a graph, its configuration and its surroundings."),
+    "draw": CommandEntry(f"{PACKAGE}.draw:draw", "Draw a graph as text, Mermaid or SVG."),
+    "status": CommandEntry(f"{PACKAGE}.status:status", "Show the status of a run in another process."),
+    "explain": CommandEntry(f"{PACKAGE}.status:explain", "Explain why a run is slow, stuck or not ready."),
+    "incidents": CommandEntry(f"{PACKAGE}.incidents:incidents", "List what has gone wrong, in a run or in a store."),
+    "mute": CommandEntry(f"{PACKAGE}.incidents:mute", "Mute an incident for a while, or declare it normal."),
+    "dead-letters": CommandEntry(
+        f"{PACKAGE}.repair:dead_letters", "List the dead letters of a run, by node and error."
+    ),
+    "reprocess": CommandEntry(f"{PACKAGE}.repair:reprocess", "Give dead letters to the nodes that refused them."),
+    "discard": CommandEntry(f"{PACKAGE}.repair:discard", "Give up dead letters, and count them as dropped."),
+    "set-aside": CommandEntry(f"{PACKAGE}.repair:set_aside", "End the calls of a node that hang."),
+    "diagnose": CommandEntry(f"{PACKAGE}.diagnose:diagnose", "Name the cause of a trouble, and the next runbook."),
+    "top": CommandEntry(f"{PACKAGE}.top.command:top", "Watch a run live in the terminal."),
+    "drain": CommandEntry(f"{PACKAGE}.remote:drain", "Finish the items in a run, then end it."),
+    "suspend": CommandEntry(f"{PACKAGE}.remote:suspend", "Save a run's state and end it, to resume later."),
+    "stop": CommandEntry(f"{PACKAGE}.remote:stop", "End a run now; items in flight are lost."),
+    "pause": CommandEntry(f"{PACKAGE}.remote:pause", "Pause a run."),
+    "resume": CommandEntry(f"{PACKAGE}.remote:resume", "Resume a paused run."),
+    "reload": CommandEntry(f"{PACKAGE}.remote:reload", "Reload the configuration of a run."),
+    "preview": CommandEntry(f"{PACKAGE}.config:preview", "Show what other settings would do to the next items."),
+    "tune": CommandEntry(f"{PACKAGE}.tune:tune", "Change a concurrency, a lag or a pace while a graph runs."),
+    "checkpoint": CommandEntry(f"{PACKAGE}.remote:checkpoint", "Save a checkpoint of a run now."),
+    "savepoint": CommandEntry(f"{PACKAGE}.remote:savepoint", "Save the state of a run under a name, to go back to."),
+    "checkpoints": CommandEntry(
         f"{PACKAGE}.checkpoints:checkpoints", "List and rehearse the checkpoints and savepoints in a store."
     ),
-    "report": Entry(f"{PACKAGE}.report:report", "Say how the runs in a store ended, and write their report."),
-    "cluster": Entry(f"{PACKAGE}.cluster:cluster", "Look at a graph on several workers while none of them answers."),
-    "config": Entry(f"{PACKAGE}.config:config", "Show, set, compare and roll back configurations."),
-    "runbook": Entry(f"{PACKAGE}.runbook:runbook", "List the runbooks, or open the one for an alert."),
-    "bundle": Entry(f"{PACKAGE}.bundle:bundle", "Write a folder that runs a graph on another machine."),
-    "deploy": Entry(f"{PACKAGE}.deploy.command:deploy", "Write files for Kubernetes, systemd or Prometheus."),
+    "report": CommandEntry(f"{PACKAGE}.report:report", "Say how the runs in a store ended, and write their report."),
+    "cluster": CommandEntry(
+        f"{PACKAGE}.cluster:cluster", "Look at a graph on several workers while none of them answers."
+    ),
+    "config": CommandEntry(f"{PACKAGE}.config:config", "Show, set, compare and roll back configurations."),
+    "runbook": CommandEntry(f"{PACKAGE}.runbook:runbook", "List the runbooks, or open the one for an alert."),
+    "bundle": CommandEntry(f"{PACKAGE}.bundle:bundle", "Write a folder that runs a graph on another machine."),
+    "deploy": CommandEntry(f"{PACKAGE}.deploy.command:deploy", "Write files for Kubernetes, systemd or Prometheus."),
 }
 """Where each command is, in the order in which `--help` lists them."""
 

@@ -22,7 +22,7 @@ NOTE_SECONDS = 2.0
 """The time between two notes of a process, and between two looks at those of the others."""
 
 
-class Presence(BaseModel):
+class ProcessNote(BaseModel):
     """The note of a process."""
 
     role: Literal["coordinator", "standby", "worker"]

@@ -33,12 +33,12 @@ from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
 from streamweave_lab.engine.breakpoints.comparison import When
 from streamweave_lab.engine.events.event_log import Observing
-from streamweave_lab.engine.events.recording import Recording
+from streamweave_lab.engine.events.recording import RunRecording
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.previewing.answer import Preview
 from streamweave_lab.engine.previewing.arguments import USUAL_ITEMS, USUAL_SECONDS
 from streamweave_lab.engine.questions.tap import Tapped
-from streamweave_lab.engine.repair.verbs import Order, R
+from streamweave_lab.engine.repair.verbs import R, RepairOrder
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.verbs.decorators import on_own_loop
@@ -370,7 +370,7 @@ class ClusterRun(BaseRun):
     _until_over = over
 
     @property
-    def _recording(self) -> Recording | None:
+    def _recording(self) -> RunRecording | None:
         return self._cluster.recording
 
     @property
@@ -406,7 +406,7 @@ class ClusterRun(BaseRun):
         """Return the object that puts questions about the run's nodes to the shards."""
         return ClusterInsight(self._cluster, self.loop)
 
-    async def _carry_out(self, order: Order[R]) -> R:
+    async def _carry_out(self, order: RepairOrder[R]) -> R:
         return await carry_out_on_shards(self._cluster, order)
 
     async def _state_after_start(self, seconds: float | None = None) -> State:

@@ -33,7 +33,7 @@ Cluster: TypeAlias = str | DaskClient | DaskCluster
 """The values that `cluster=` accepts."""
 
 
-class Scheduler(NamedTuple):
+class SchedulerAccess(NamedTuple):
     """How to reach a scheduler with a connection of our own, so that the user's object is never used or closed."""
 
     address: str
@@ -41,14 +41,14 @@ class Scheduler(NamedTuple):
     """A `distributed.Security`; None for that of Dask's configuration."""
 
 
-def scheduler_in(cluster: Cluster) -> Scheduler:
+def scheduler_in(cluster: Cluster) -> SchedulerAccess:
     """Return the scheduler of an address, a client or a cluster object. Raises: TypeError, ValueError."""
     if isinstance(cluster, str):
         _check_address(cluster, f"cluster={cluster!r}")
-        return Scheduler(cluster)
+        return SchedulerAccess(cluster)
     address = _address_of(cluster)
     _check_address(address, f"cluster=<{type(cluster).__name__} at {address}>")
-    return Scheduler(address, getattr(cluster, "security", None) or None)
+    return SchedulerAccess(address, getattr(cluster, "security", None) or None)
 
 
 def _address_of(cluster: Any) -> str:

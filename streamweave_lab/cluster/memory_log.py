@@ -11,8 +11,8 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Mapping, Sequence
 
-from streamweave_lab.cluster.exchange import Reading
-from streamweave_lab.cluster.exchange.blocks import Block
+from streamweave_lab.cluster.exchange import ReceiverProgress
+from streamweave_lab.cluster.exchange.blocks import ExchangeBlock
 from streamweave_lab.cluster.exchange.split_progress import SplitProgress
 from streamweave_lab.cluster.shard.commit import Unread, readings_from
 from streamweave_lab.cluster.shard.writer import Commit, StaleShardError
@@ -34,7 +34,7 @@ class MemoryLog:
         """The number of the present run of the graph."""
         self.announce: Callable[[], None] = lambda: None
         """Called after each commit."""
-        self._blocks: dict[tuple[str, int], dict[int, list[Block]]] = {}
+        self._blocks: dict[tuple[str, int], dict[int, list[ExchangeBlock]]] = {}
         """The unread blocks by edge and sender, and then by receiver."""
         self._stopped: dict[int, set[tuple[str, int]]] = {}
         """By run: pairs of an edge and a receiver that needs no more items on it."""
@@ -45,7 +45,7 @@ class MemoryLog:
         self.progress[shard] = {}
         return self.epochs[shard]
 
-    def commit(self, shard: int, epoch: int, commit: Commit) -> tuple[Info, dict[str, Reading]]:
+    def commit(self, shard: int, epoch: int, commit: Commit) -> tuple[Info, dict[str, ReceiverProgress]]:
         """Keep a shard's snapshots, publish its blocks, and delete those that it has read.
 
         Returns: the checkpoint's entry, and the result of `readings`. Raises: StaleShardError after a takeover.
@@ -68,7 +68,7 @@ class MemoryLog:
         info = Info(id=number, taken_at=0.0, bytes=0, reason=cut.reason, epoch=cut.epoch)
         return info, self.readings(shard, commit.watched)
 
-    def readings(self, shard: int, watched: Collection[str]) -> dict[str, Reading]:
+    def readings(self, shard: int, watched: Collection[str]) -> dict[str, ReceiverProgress]:
         """Return by edge a shard's unread items, the numbers of their blocks, and the receivers that need no more.
 
         On the `watched` edges, the unread blocks of all other senders are listed too.
@@ -86,7 +86,7 @@ class MemoryLog:
                 unread.append(Unread(edge, sender, items, oldest, newest))
         return readings_from(unread, stopped, shard)
 
-    def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, Block]]:
+    def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, ExchangeBlock]]:
         """Return blocks with their senders, in order; `after` has the number of the last block read of each sender."""
         return [
             (sender, block)
@@ -94,6 +94,6 @@ class MemoryLog:
             for block in self._blocks_after(edge, sender, receiver, number)
         ]
 
-    def _blocks_after(self, edge: str, sender: int, receiver: int, number: int) -> list[Block]:
+    def _blocks_after(self, edge: str, sender: int, receiver: int, number: int) -> list[ExchangeBlock]:
         blocks = self._blocks.get((edge, sender), {}).get(receiver, [])
         return blocks[bisect_right(blocks, number, key=lambda block: block.number) :]

@@ -22,7 +22,7 @@ from typing import Any, NamedTuple, cast
 from uuid import uuid4
 
 from streamweave_lab.cluster.exchange.flow import Credit
-from streamweave_lab.cluster.plan.hot_keys import Summary
+from streamweave_lab.cluster.plan.hot_keys import SenderSummary
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.cluster.user_code.gather import UserCode, pack_with_code
@@ -115,7 +115,7 @@ class Admission(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Orders:
+class ShardOrders:
     """The state that all shards should be in. Every heartbeat repeats it, so a lost message does no harm."""
 
     number: int = 0
@@ -163,7 +163,7 @@ class ShardAnswer:
     """Why it cannot read its state, or the items from other shards."""
     is_idle: bool = False
     """Whether it has nothing to commit."""
-    keys: Mapping[str, Summary] = field(default_factory=dict)
+    keys: Mapping[str, SenderSummary] = field(default_factory=dict)
     """By sending node: which shards and keys its recent items went to, to find overloaded shards."""
     misfit: str | None = None
     """Why its nodes have refused the state to resume from."""

@@ -56,7 +56,7 @@ class _Connector(Connector):
             return TCP(_as_stream(connected), f"{_LOCAL_ADDRESS}:0", peer, deserialize)
 
 
-class _Listener(BaseListener):
+class _OwnerListener(BaseListener):
     prefix = f"{SCHEME}://"
 
     def __init__(self, address: str, handle: Any, deserialize: bool, allow_offload: bool = True, **_: Any) -> None:
@@ -114,7 +114,7 @@ class OwnerOnly(BaseTCPBackend):
     """The transport for addresses that begin with `streamweave://`."""
 
     _connector_class = _Connector
-    _listener_class = _Listener
+    _listener_class = _OwnerListener
 
     def get_local_address_for(self, loc: str) -> str:
         """Return this machine, because no other can be reached."""

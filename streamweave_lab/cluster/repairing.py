@@ -13,13 +13,13 @@ from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coor
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.repair.reprocess import Reprocess
-from streamweave_lab.engine.repair.verbs import Order, R
+from streamweave_lab.engine.repair.verbs import R, RepairOrder
 from streamweave_lab.engine.repair.ways import AFTER_THE_END
 
 _COMMIT_SECONDS = 60.0
 
 
-async def carry_out_on_shards(cluster: Coordinator, order: Order[R]) -> R:
+async def carry_out_on_shards(cluster: Coordinator, order: RepairOrder[R]) -> R:
     """Return the sum of the shards' reports. A shard that has ended or does not answer is named in it."""
     numbers = sorted(cluster.plan.places[order.node])
     known = cluster.roster.shards

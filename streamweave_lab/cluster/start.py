@@ -19,7 +19,7 @@ from typing import Any
 from streamweave_lab.cluster.cluster_run import ClusterRun
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.cluster.coordinator.heartbeats import Workers
-from streamweave_lab.cluster.find_scheduler import Cluster, Scheduler, scheduler_in
+from streamweave_lab.cluster.find_scheduler import Cluster, SchedulerAccess, scheduler_in
 from streamweave_lab.cluster.local_workers import LocalWorkers, modules_for
 from streamweave_lab.cluster.messages import Job
 from streamweave_lab.cluster.plan.order import show_order_warning
@@ -37,7 +37,7 @@ from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.loop_monitor import BEAT_SECONDS
 from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
-from streamweave_lab.engine.reconfigure.lasting import Carried
+from streamweave_lab.engine.reconfigure.lasting import CarriedConfig
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
 from streamweave_lab.engine.resuming.resume import CheckpointOptions, ResumeChoice
 from streamweave_lab.errors import StateError
@@ -81,7 +81,7 @@ def start_on_workers(
     # The Beginning finds the state to resume from, and makes it fit the shards.
     beginning = Beginning(log, resume, shards, config=config, allow_changed=allow_changed, is_kept=store is not None)
     plan = _plan_shards(graph, beginning, shards)
-    carried = Carried(config)
+    carried = CarriedConfig(config)
     with suppress(StateError), without_waiting():  # the coordinator looks again, when the earlier run has ended
         carried = beginning.carried(graph)
     job = Job(
@@ -132,7 +132,7 @@ def planned_shards(graph: Graph, store: Any, resume: ResumeChoice, shards: int |
 
 
 @contextmanager
-def _workers_for(graph: Graph, number: int | None, scheduler: Scheduler | None) -> Iterator[Workers]:
+def _workers_for(graph: Graph, number: int | None, scheduler: SchedulerAccess | None) -> Iterator[Workers]:
     """Give the workers of a run. If the block fails, end the processes that were started for them."""
     start_processes = partial(LocalWorkers, number or 1, modules_for(graph))
     begun = None
@@ -171,7 +171,7 @@ def _keep_awake(loop: asyncio.AbstractEventLoop, run: ClusterRun) -> None:
         loop.call_later(BEAT_SECONDS, _keep_awake, loop, run)
 
 
-def _check_request(workers: int | None, cluster: Scheduler | None, store: Any) -> None:
+def _check_request(workers: int | None, cluster: SchedulerAccess | None, store: Any) -> None:
     """Raise an error with the remedy if a graph cannot be started as asked."""
     if (workers is None) == (cluster is None):
         raise ValueError(

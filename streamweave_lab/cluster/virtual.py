@@ -29,9 +29,9 @@ from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration
 from streamweave_lab.engine.any_run import AnyRun
-from streamweave_lab.engine.core.interfaces import Timer
+from streamweave_lab.engine.core.interfaces import ScheduledCall
 from streamweave_lab.engine.core.snapshots.first_values import renew_for_shards
-from streamweave_lab.engine.event_loop import Scheduler, scheduler_of
+from streamweave_lab.engine.event_loop import LoopScheduler, scheduler_of
 from streamweave_lab.engine.events.trends import warn_of_no_matches
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
@@ -153,7 +153,7 @@ class _ShardHost:
     occupied = 1
     """Nonzero tells a run that its host is busy. New items then wait for their turn, which costs no virtual time."""
 
-    def __init__(self, scheduler: Scheduler) -> None:
+    def __init__(self, scheduler: LoopScheduler) -> None:
         self._scheduler = scheduler
         self.has_worked = asyncio.Event()
 
@@ -165,7 +165,7 @@ class _ShardHost:
         self.has_worked.set()
         self._scheduler.run_now()
 
-    def call_at(self, when: float, callback: Callable[[], None]) -> Timer:
+    def call_at(self, when: float, callback: Callable[[], None]) -> ScheduledCall:
         return self._scheduler.call_at(when, callback)
 
 

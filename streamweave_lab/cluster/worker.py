@@ -24,7 +24,16 @@ from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange.block_reader import BlockReader
-from streamweave_lab.cluster.messages import Admission, Job, Orders, PackedJob, StoreLink, WorkerAnswer, machine, unpack
+from streamweave_lab.cluster.messages import (
+    Admission,
+    Job,
+    PackedJob,
+    ShardOrders,
+    StoreLink,
+    WorkerAnswer,
+    machine,
+    unpack,
+)
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming.shard_state import is_damaged
 from streamweave_lab.cluster.shard.config import until_acknowledged
@@ -67,7 +76,7 @@ class HostedJob:
         self.job = job
         self.config = job.config
         """The configuration in the orders."""
-        self.orders = Orders()
+        self.orders = ShardOrders()
         self.store = job.store._pooled(_CONNECTIONS)
         """The store of the job, with the connections of this process."""
         self.reader = BlockReader(self.store, job.plan.graph.name)
@@ -103,7 +112,7 @@ class HostedJob:
                 return
         self.events.append((last_number + 1, event))
 
-    def follow(self, orders: Orders) -> None:
+    def follow(self, orders: ShardOrders) -> None:
         """Adopt orders unless they are outdated, and wake the shards if they are new."""
         is_new = orders.number > self.orders.number
         if orders.config_version > self.orders.config_version:
@@ -136,7 +145,7 @@ class HostedJob:
 
     async def close(self) -> None:
         """Stop all shards, wait for them, and close the connections to the store."""
-        self.follow(Orders(self.orders.number + 1, "stop", seconds=0.0))
+        self.follow(ShardOrders(self.orders.number + 1, "stop", seconds=0.0))
         await asyncio.gather(*self.tasks.values())
         _MODULES.withdraw(self.packed.id)
         self.proof.close()
@@ -242,7 +251,7 @@ def run_shard(packed: PackedJob, run: int, number: int) -> None:
         asyncio.run_coroutine_threadsafe(job.run(run, number), _loop()).result()
 
 
-async def heartbeat(job_id: str, orders: Orders, event_count: int) -> WorkerAnswer | None:
+async def heartbeat(job_id: str, orders: ShardOrders, event_count: int) -> WorkerAnswer | None:
     """Take the orders, and describe the shards of a job, also while a node blocks their loop.
 
     The coordinator has the first `event_count` events already. Return None if the job is unknown here.

@@ -29,7 +29,7 @@ _BOM = "\ufeff"
 """The byte-order mark as a character of decoded text."""
 
 
-class UnreadableError(ValueError):
+class UnreadableFileError(ValueError):
     """A file cannot be read. `str()` of the error is the reason, such as "No such file or directory"."""
 
 
@@ -42,19 +42,19 @@ def read_text(path: str | os.PathLike[str]) -> str:
         content = file.read(_MAX_BYTES + 1)
     text = decode_text(content) if len(content) <= _MAX_BYTES else None
     if text is None or len(text) > LARGEST:
-        raise UnreadableError(f"it has more than {LARGEST} characters")
+        raise UnreadableFileError(f"it has more than {LARGEST} characters")
     return text
 
 
 def read_secret(path: str | os.PathLike[str]) -> str:
     """Return the secret in a file, without a byte-order mark and line ends around it; "" for an empty file.
 
-    Raises: UnreadableError with the reason, which never quotes the secret.
+    Raises: UnreadableFileError with the reason, which never quotes the secret.
     """
     try:
         return strip_secret(read_text(path))
     except OSError as error:
-        raise UnreadableError(reason_of(error)) from None
+        raise UnreadableFileError(reason_of(error)) from None
 
 
 def strip_secret(secret: str) -> str:
@@ -65,7 +65,7 @@ def strip_secret(secret: str) -> str:
 def decode_text(content: bytes) -> str:
     r"""Return `content` as text without its byte-order mark, with "\n" at the end of each line.
 
-    Raises: UnreadableError if it is not Unicode text.
+    Raises: UnreadableFileError if it is not Unicode text.
     """
     encoding, start = _detect_encoding(content)
     try:
@@ -74,7 +74,7 @@ def decode_text(content: bytes) -> str:
         line = content.count(b"\n", 0, start + error.start) + 1
         where = f" in line {line}" if encoding == "utf-8" else ""  # elsewhere, that byte need not end a line
         family = encoding.removesuffix("-le").removesuffix("-be").upper()
-        raise UnreadableError(f"it is not {family} text{where}; save it as UTF-8") from None
+        raise UnreadableFileError(f"it is not {family} text{where}; save it as UTF-8") from None
     return text.lstrip(_BOM).replace("\r\n", "\n").replace("\r", "\n")
 
 

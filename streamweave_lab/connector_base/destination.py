@@ -99,7 +99,7 @@ class Destination(Protocol):
 
         After a temporary error the run waits, shows why, and calls this again. Temporary are a ConnectionError or
         TimeoutError, an error that one of these has caused, an error of SQLite or PostgreSQL being locked or
-        unreachable, and an HTTP client's error for the status 5xx, 408 or 429. Any other error fails the run.
+        unreachable, and an HTTP client's error for the status 408, 425, 429 or most 5xx. Any other error fails the run.
         """
 
     def close(self) -> None:

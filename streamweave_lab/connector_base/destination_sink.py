@@ -5,12 +5,12 @@ a *driver*, which buffers the rows, writes them and retries. There are three dri
 
 - `AfterCommit` saves the rows in a checkpoint, and writes them when that is committed.
 - `Staged` saves only the names of staged files in a checkpoint, and publishes the files when that is committed.
-- `AtOnce` writes them as they come. It is used without checkpoints, and for built-in sinks on one event loop that have
-  an `Undoable`, with which a resumed run removes the rows from after its checkpoint.
+- `WriteAtOnce` writes them as they come. It is used without checkpoints, and for built-in sinks on one event loop that
+  have an `Undoable`, with which a resumed run removes the rows from after its checkpoint.
 
 A shard is a copy of the graph on a worker; its *epoch* rises whenever a worker takes it over. The mixin `Committing`
 gives the sink `_link`, its connection to the run. `_placement` is None unless the sink is on a shard. If a run resumes
-on other shards than before, a `Handover` first finishes the work of the sink's earlier copies.
+on other shards than before, a `SinkHandover` first finishes the work of the sink's earlier copies.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from typing import Any, ClassVar, Self, cast
 
 from streamweave_lab.connector_base.destination import Destination, Pending, check_methods, optional_method
 from streamweave_lab.connector_base.driver.after_commit import AfterCommit
-from streamweave_lab.connector_base.driver.at_once import AtOnce
+from streamweave_lab.connector_base.driver.at_once import WriteAtOnce
 from streamweave_lab.connector_base.driver.common import Driver
-from streamweave_lab.connector_base.driver.handover import MOVED, Handover
+from streamweave_lab.connector_base.driver.handover import MOVED, SinkHandover
 from streamweave_lab.connector_base.driver.staged import Staged
 from streamweave_lab.connector_base.undoable import Undoable
 from streamweave_lab.errors import user_failure
@@ -65,7 +65,7 @@ class DestinationSink(Sink[Any], Committing):
     _checks_each_start: ClassVar[bool] = False
     """Whether the destination's `check` is called in a resumed run too."""
     _driver: Driver
-    _handover: Handover | None = None
+    _handover: SinkHandover | None = None
     _gets_rows_again = True
     """False if a source before it cannot send its items again after a crash. The engine sets it."""
     _is_restarting = False
@@ -171,12 +171,12 @@ class DestinationSink(Sink[Any], Committing):
             return Staged(self, destination)
         if self._needs_commits(has_store=self._link is not None and self._link.has_store):
             return AfterCommit(self, destination)
-        return AtOnce(self, destination, self._undoable(destination))
+        return WriteAtOnce(self, destination, self._undoable(destination))
 
     def _take_over(self, state: dict[str, Any]) -> None:
         """Restore a state that has work left from other shards or an earlier run, under the key `MOVED`."""
-        self._handover = Handover(self, state[MOVED])
-        if self._can_undo:  # the Handover has set `mode` to "append", which a new destination must see
+        self._handover = SinkHandover(self, state[MOVED])
+        if self._can_undo:  # the SinkHandover has set `mode` to "append", which a new destination must see
             self._driver.close()
             self._driver = self._new_driver()
         else:
@@ -262,7 +262,7 @@ class DestinationSink(Sink[Any], Committing):
             return False
 
     def _can_change_writer(self) -> bool:
-        """Return whether a `Handover` can replace the writer of a shard whose rows are ahead of its state."""
+        """Return whether a `SinkHandover` can replace the writer of a shard whose rows are ahead of its state."""
         has_own_state = users_hook(self, ("snapshot", "restore")) is not None
         return not has_own_state and (self._can_undo or self._can_write_anew())
 

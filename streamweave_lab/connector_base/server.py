@@ -1,7 +1,8 @@
 """The address and login of a live system such as Kafka, MQTT or Redis, and how a source or sink gets them.
 
-`Server` holds these settings; each system has a subclass. `Served` is the mixin for a node that talks to a server. The
-user gives such a node an address, a Server, or a function that picks one from the run's configuration:
+`ServerSettings` holds these settings; each system has a subclass. `Served` is the mixin for a node that talks to a
+server. The user gives such a node an address, a ServerSettings, or a function that picks one from the run's
+configuration:
 
     Kafka("source", lambda config: config.broker, "orders", config=ShopConfig)
 """
@@ -39,7 +40,7 @@ _LOGIN = re.compile(
 """Finds "user:password@" or "user@" in a URL."""
 
 
-class Server(Config):
+class ServerSettings(Config):
     """Where a server is, and how to log in. It can be a field of a configuration.
 
     A user and password in the address are moved to their fields. A new password counts from the next connection on.
@@ -102,10 +103,10 @@ class Server(Config):
         return context
 
 
-S = TypeVar("S", bound=Server)
+S = TypeVar("S", bound=ServerSettings)
 
-ServerArgument = str | SecretStr | Server | Callable[[Any], str | SecretStr | Server]
-"""An address, a Server, or a function that finds one of these in the run's configuration."""
+ServerArgument = str | SecretStr | ServerSettings | Callable[[Any], str | SecretStr | ServerSettings]
+"""An address, a ServerSettings, or a function that finds one of these in the run's configuration."""
 
 
 class Served(Generic[S]):
@@ -115,7 +116,7 @@ class Served(Generic[S]):
     config_type: type[Config] | None = None
     """The class of the configuration from which a function picks the server."""
     _server_type: type[S]
-    """Each subclass sets this to its kind of Server."""
+    """Each subclass sets this to its kind of ServerSettings."""
     _server_now: S | None = None
     """None until `configure` is called, if the server comes from the configuration."""
     _drawn_secrets: object = None
@@ -166,7 +167,7 @@ class Served(Generic[S]):
             raise ConfigError(self.name, (str(error),)) from None
 
     def _as_server(self, given: object) -> S:
-        """Turn an address into this node's kind of Server. Raises: ValueError, whose text has no secret."""
+        """Turn an address into this node's kind of ServerSettings. Raises: ValueError, whose text has no secret."""
         kind = self._server_type
         if isinstance(given, kind):
             return given
@@ -179,4 +180,4 @@ class Served(Generic[S]):
             raise ValueError(f"the server cannot be used: {problem}") from None
 
 
-__all__ = ["AwayError", "Served", "Server", "ServerArgument", "ServerError"]
+__all__ = ["AwayError", "Served", "ServerArgument", "ServerError", "ServerSettings"]

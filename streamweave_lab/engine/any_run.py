@@ -18,7 +18,7 @@ from streamweave_lab.engine.questions.advising import Advising
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
 from streamweave_lab.errors import RemoteError, RunFailedError, StateError
 from streamweave_lab.recording.archive import Archive
-from streamweave_lab.recording.past import Past
+from streamweave_lab.recording.past import PastRuns
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ENDED, dropped_at_end, error_of, failure_of
 from streamweave_lab.tracebacks.debugger import debug
@@ -213,9 +213,9 @@ class AnyRun(SharedMembers):
         """Return whether a console should ask for `_fetch_past`."""
         return False
 
-    async def _fetch_past(self) -> Past:
+    async def _fetch_past(self) -> PastRuns:
         """Return the recorded history: earlier runs in the same store, and the last minutes of this one."""
-        return Past()
+        return PastRuns()
 
     def _archive(self) -> Archive | None:
         """Return what answers a console's questions about the past; None if this run keeps no record."""

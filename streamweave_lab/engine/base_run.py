@@ -41,7 +41,7 @@ from streamweave_lab.engine.verbs.muting import checked_mute, id_of
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError, StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.recording.archive import Archive
-from streamweave_lab.recording.past import Past, recent_past_in
+from streamweave_lab.recording.past import PastRuns, recent_past_in
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.incidents.incident import IncidentStatus
 from streamweave_lab.status.losses import Loss
@@ -49,8 +49,8 @@ from streamweave_lab.threads import soon_on
 from streamweave_lab.views.display import run_bundle
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.events.recording import Recording
-    from streamweave_lab.engine.events.start_lines import Start
+    from streamweave_lab.engine.events.recording import RunRecording
+    from streamweave_lab.engine.events.start_lines import StartCall
     from streamweave_lab.engine.events.trends import TrendWatch
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.launch.types import Export, Limits, Server, Trace, Watch
@@ -72,7 +72,7 @@ class BaseRun(Repairing, AnyRun, Run):
     """Whether a caller has got the failure of the run as an exception."""
     _outlives_process = False
     """Whether its nodes continue when this process has ended."""
-    _start: Start | None = None
+    _start: StartCall | None = None
     """The call of `Graph.start` that made this run, if one did. A failed run repeats it in the code that it offers."""
 
     def __init__(
@@ -484,7 +484,7 @@ class BaseRun(Repairing, AnyRun, Run):
 
     @property
     @abstractmethod
-    def _recording(self) -> Recording | None:
+    def _recording(self) -> RunRecording | None:
         """The object that records the run's Statuses and events, its *past*, if there is one."""
 
     def _keep_recent(self) -> None:
@@ -499,7 +499,7 @@ class BaseRun(Repairing, AnyRun, Run):
         """Return whether a console should call `_fetch_past`."""
         return self.status().checkpoint is not None
 
-    async def _fetch_past(self) -> Past:
+    async def _fetch_past(self) -> PastRuns:
         """Return what is recorded of earlier runs in the same store, and of the last minutes of this one."""
         recording = self._recording
         return await asyncio.to_thread(lambda: recent_past_in(None if recording is None else recording.past()))

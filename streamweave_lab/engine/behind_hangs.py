@@ -17,7 +17,7 @@ from typing import Any
 
 from streamweave_lab.engine.breakpoints.breakpoint import Breakpoint
 from streamweave_lab.engine.core.interfaces import BarrierMet
-from streamweave_lab.engine.core.runners.pending_calls import Hang
+from streamweave_lab.engine.core.runners.pending_calls import HangText
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.reports import Checkpointed
 
@@ -42,7 +42,7 @@ async def checkpoint_unless_hanging(run: Execution, taking: Coroutine[Any, Any, 
     return task.result() if hang is None else Checkpointed(False, problem=str(hang))
 
 
-async def acquire_barrier_lock(run: Execution, held: AsyncExitStack, *, insists: bool) -> Hang | Breakpoint | None:
+async def acquire_barrier_lock(run: Execution, held: AsyncExitStack, *, insists: bool) -> HangText | Breakpoint | None:
     """Acquire `run.changing`, let `held` release it at its exit, and return None.
 
     If a call hangs, return that call without the lock. A caller that `insists` waits for the lock in any case.
@@ -64,7 +64,7 @@ async def acquire_barrier_lock(run: Execution, held: AsyncExitStack, *, insists:
 
 async def met_unless_hanging(
     run: Execution, held: AsyncExitStack, met: asyncio.Future[BarrierMet | None]
-) -> Hang | Breakpoint | None:
+) -> HangText | Breakpoint | None:
     """Wait for `met`, which is done when the barrier has passed all nodes, and return None.
 
     If a call hangs, return that call instead. A background task then takes over what is in `held`, such as the lock,
@@ -88,7 +88,7 @@ def start_in_background(work: Coroutine[Any, Any, Any]) -> asyncio.Future[Any]:
     return task
 
 
-async def _first_hang(run: Execution, work: asyncio.Future[Any], patience: float = 0.0) -> Hang | Breakpoint | None:
+async def _first_hang(run: Execution, work: asyncio.Future[Any], patience: float = 0.0) -> HangText | Breakpoint | None:
     """Wait until `work` is done and return None, or return what holds it up: a call only after `patience` seconds."""
     patient_until = run.core.clock.now() + patience
     while not work.done():

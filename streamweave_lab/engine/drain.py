@@ -16,7 +16,7 @@ from math import inf
 from typing import ClassVar, Generic, TypeVar
 
 from streamweave_lab.actor import ACTING
-from streamweave_lab.engine.core.interfaces import Timer
+from streamweave_lab.engine.core.interfaces import ScheduledCall
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.execution import Execution
@@ -39,7 +39,7 @@ class _TimedEnd(ABC, Generic[Report]):
 
     verb: ClassVar[str]
     """Either "drain" or "suspend"."""
-    _force_timer: Timer
+    _force_timer: ScheduledCall
     """Calls `_end_by_force` when the time is up. Set by `_start`."""
 
     def __init__(self, run: Execution, timeout: float) -> None:

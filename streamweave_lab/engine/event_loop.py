@@ -1,8 +1,8 @@
 """Share an asyncio event loop among its runs, and with the other code on it, such as a notebook's cells.
 
-Each loop has one Scheduler. When a run has work, its core (the synchronous part that moves items between nodes) wakes
-the scheduler. That gives all runs on the loop turns within one *slice* of 2 ms. If work is left, it lets the loop go
-round a few times for other callbacks, and then takes the next slice. A scheduler without work schedules nothing.
+Each loop has one LoopScheduler. When a run has work, its core (the synchronous part that moves items between nodes)
+wakes the scheduler. That gives all runs on the loop turns within one *slice* of 2 ms. If work is left, it lets the loop
+go round a few times for other callbacks, and then takes the next slice. A scheduler without work schedules nothing.
 
 A core returns *facts*, such as "all nodes have ended", and the scheduler passes them to its run.
 """
@@ -17,8 +17,8 @@ from weakref import WeakValueDictionary
 
 from streamweave_lab.actor import ACTING, NOBODY
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
-from streamweave_lab.engine.core.failures.interrupts import Guard, node_at_work
-from streamweave_lab.engine.core.interfaces import Fact, Timer
+from streamweave_lab.engine.core.failures.interrupts import InterruptGuard, node_at_work
+from streamweave_lab.engine.core.interfaces import Fact, ScheduledCall
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.timers import LoopTimer, clock_of, delays_until
 from streamweave_lab.graph.items.gc_pacing import Thresholds, collect_as_before, collect_less_often
@@ -31,7 +31,7 @@ KERNEL_ITERATIONS_BETWEEN = 5
 _MAX_ITERATIONS_BETWEEN = 50
 """While other callbacks are due, the loop gets more iterations, up to this many."""
 
-# The bits of `Scheduler.occupied`.
+# The bits of `LoopScheduler.occupied`.
 SCHEDULED = 1
 """A slice is scheduled on the loop."""
 RUNNING = 2
@@ -52,7 +52,7 @@ class HostedRun(Protocol):
         """Fail, because the loop is closing."""
 
 
-class Scheduler:
+class LoopScheduler:
     """Gives the runs of an event loop their turns. Their cores call `wake`, `run_now` and `call_at`."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, clock: Clock = SYSTEM_CLOCK) -> None:
@@ -101,7 +101,7 @@ class Scheduler:
             self.occupied |= HURRIED
             self.loop.call_soon(self._clear_hurried)
 
-    def call_at(self, when: float, callback: Callable[[], None]) -> Timer:
+    def call_at(self, when: float, callback: Callable[[], None]) -> ScheduledCall:
         """Call back when the clock shows `when`, and never before."""
         if self.clock is SYSTEM_CLOCK:
             return LoopTimer(self.loop, self.clock, when, callback)
@@ -146,8 +146,10 @@ class Scheduler:
 
     def _take_turns(self, core: Core, now: float, until: float) -> None:
         """Let the nodes of one run work until the clock passes `until`, and have the run act on what happened."""
-        if self.is_guarded:  # the Guard turns an interrupt into a failure of the run whose node blocks the kernel
-            Guard(core, "").call(self._take_turns_and_act, core, now, until)
+        if (
+            self.is_guarded
+        ):  # the InterruptGuard turns an interrupt into a failure of the run whose node blocks the kernel
+            InterruptGuard(core, "").call(self._take_turns_and_act, core, now, until)
             if core.halted and core in self.runs:  # the guard has failed the run
                 self.runs[core].act(core.take_facts())
         elif facts := core.take_turns(now, until):
@@ -188,20 +190,20 @@ class Scheduler:
             self._turn()
 
 
-_SCHEDULERS: WeakValueDictionary[int, Scheduler] = WeakValueDictionary()
+_SCHEDULERS: WeakValueDictionary[int, LoopScheduler] = WeakValueDictionary()
 """By the id of the loop. If loops were the keys, they would never be freed, because a scheduler refers to its loop."""
 
 
-def install_scheduler(scheduler: Scheduler) -> None:
+def install_scheduler(scheduler: LoopScheduler) -> None:
     """Make `scheduler` the one of its loop. Call this before a run lives there."""
     _SCHEDULERS[id(scheduler.loop)] = scheduler
 
 
-def scheduler_of(loop: asyncio.AbstractEventLoop, clock: Clock = SYSTEM_CLOCK) -> Scheduler:
+def scheduler_of(loop: asyncio.AbstractEventLoop, clock: Clock = SYSTEM_CLOCK) -> LoopScheduler:
     """Return the scheduler of a loop. It exists as long as a run on that loop does."""
     scheduler = _SCHEDULERS.get(id(loop))
     if scheduler is None:
-        scheduler = Scheduler(loop, clock)
+        scheduler = LoopScheduler(loop, clock)
         install_scheduler(scheduler)
     return scheduler
 

@@ -49,14 +49,14 @@ from streamweave_lab.engine.core.interfaces import (
 )
 from streamweave_lab.engine.core.opening import open_nodes, take_apart
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
-from streamweave_lab.engine.core.runners.pending_calls import Hang
+from streamweave_lab.engine.core.runners.pending_calls import HangText
 from streamweave_lab.engine.core.snapshots.first_values import note_first_values, renew
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.core.watchers.rules import RuleWatch
-from streamweave_lab.engine.core.watchers.tally import Tally
+from streamweave_lab.engine.core.watchers.tally import NodeTally
 from streamweave_lab.engine.events.abandoned import describe_drops, describe_progress, report_abandoned
 from streamweave_lab.engine.events.event_log import Events
-from streamweave_lab.engine.events.recording import Recording
+from streamweave_lab.engine.events.recording import RunRecording
 from streamweave_lab.engine.events.run_failure import add_failure_events, explain_failure
 from streamweave_lab.engine.events.trends import TrendWatch, warn_of_no_matches
 from streamweave_lab.engine.execution_parts import (
@@ -178,7 +178,7 @@ class Execution:
         """The latest diagnosis and progress, which a console reuses for about a second."""
         self.monitor: LoopMonitor | None = None
         """Finds out what blocks the loop. None in virtual time."""
-        self.recording: Recording | None = None
+        self.recording: RunRecording | None = None
         """Writes the run's history. None in a shard, and in virtual time unless `run_to_end` has a store."""
 
         # The beginning
@@ -409,7 +409,7 @@ class Execution:
         missing = [runners[index] for index in sorted(self.core.missing.copy())]
         return PendingBarrier(purpose, since, busy_nodes(missing))
 
-    def hangs(self) -> list[Hang]:
+    def hangs(self) -> list[HangText]:
         """Return one hanging call for each async node that has any. From any thread."""
         return [hang for calls in self.call_watches if (hang := calls.hang) is not None]
 
@@ -590,7 +590,7 @@ class Execution:
                     self.trends.warn_at_the_end(runner.node.name, rules.rules())
             # Only a run that has seen all items can say that none has matched.
             if self._completion is _Completion.FINISHED and not self.is_suspending and self.resume_from is None:
-                counts = {each.node.name: tally.counts() for each in core.runners if (tally := each.watcher(Tally))}
+                counts = {each.node.name: tally.counts() for each in core.runners if (tally := each.watcher(NodeTally))}
                 if tallies := [(name, each["judged"], each["passed"]) for name, each in counts.items()]:
                     warn_of_no_matches(self.graph, self.events, tallies)
 

@@ -18,8 +18,8 @@ from streamweave_lab.status.document import ConfigStatus, PauseStatus
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
-    from streamweave_lab.engine.reconfigure.lasting import Carried
-    from streamweave_lab.engine.resuming.going_back import Effect, WayBack
+    from streamweave_lab.engine.reconfigure.lasting import CarriedConfig
+    from streamweave_lab.engine.resuming.going_back import ResumeEffect, WayBack
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,7 @@ class Resume:
     """Why the run does not continue at the item on which the earlier one has failed, as a clause; "" otherwise."""
     way_back: WayBack | None = None
     """Set if the run goes back to a savepoint, which is a named checkpoint."""
-    effects: tuple[Effect, ...] = ()
+    effects: tuple[ResumeEffect, ...] = ()
     """What becomes of output that workers have written after this state. For a savepoint, `way_back` has that."""
     damaged: tuple[str, ...] = ()
     """A sentence for each newer checkpoint that is damaged."""
@@ -62,7 +62,7 @@ class Resume:
     """Why the state was saved, such as "drain" or "end"."""
     taken_at: float = 0.0
     """The wall time of the checkpoint."""
-    carried: Carried | None = None
+    carried: CarriedConfig | None = None
     """The configuration with the values that the earlier run was given while it ran. None for a shard."""
     later_results: Mapping[str, list[Any]] = field(default_factory=dict)
     """By Call: the results that the earlier run had got after this state, if the run goes back from there."""

@@ -41,7 +41,7 @@ from streamweave_lab.engine.readings.build_status import build_status
 from streamweave_lab.engine.readings.read_losses import read_all_losses
 from streamweave_lab.engine.reconfigure.changes import Changes
 from streamweave_lab.engine.reconfigure.target import BarrierTarget
-from streamweave_lab.engine.repair.verbs import Order, R
+from streamweave_lab.engine.repair.verbs import R, RepairOrder
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped, drained_after_end
 from streamweave_lab.engine.step import Pause, Stepped, Stepper
 from streamweave_lab.engine.verbs.decorators import on_own_loop, run_without_loop
@@ -56,7 +56,7 @@ from streamweave_lab.status.document import Status
 from streamweave_lab.status.losses import Loss
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.events.recording import Recording
+    from streamweave_lab.engine.events.recording import RunRecording
     from streamweave_lab.operators.sinks import Collect
     from streamweave_lab.state.savepoints import Savepoint
     from streamweave_lab.state.store import Reason
@@ -446,14 +446,14 @@ class LocalRun(BaseRun):
     # --- For views and the engine ---
 
     @property
-    def _recording(self) -> Recording | None:
+    def _recording(self) -> RunRecording | None:
         return self.execution.recording
 
     def _insight(self) -> LocalInsight:
         """Return the object that answers questions about nodes, such as `state_of` and `profile`."""
         return LocalInsight(self.execution)
 
-    async def _carry_out(self, order: Order[R]) -> R:
+    async def _carry_out(self, order: RepairOrder[R]) -> R:
         return await order.carry_out(self)
 
     @contextmanager

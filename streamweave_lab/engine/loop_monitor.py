@@ -74,7 +74,7 @@ class _ShortSwitchInterval:
 _SWITCH_INTERVAL = _ShortSwitchInterval()
 
 
-class _Check(NamedTuple):
+class _WatchdogCheck(NamedTuple):
     """When the watchdog has checked, and for how long the process had worked and been paused by then. In seconds."""
 
     at: float
@@ -82,13 +82,13 @@ class _Check(NamedTuple):
     paused: float = 0.0
     """A total, because either thread may wake first after a pause, and the other must still find it."""
 
-    def again(self) -> _Check:
+    def again(self) -> _WatchdogCheck:
         """Return a check of this moment. A long gap was a pause, unless code has kept the GIL and the processor."""
         now, used = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used()
         gap = now - self.at
         used_while_late = used - self.processor_time - BEAT_SECONDS  # it may have been busy until this check was due
         was_paused = gap > STALL_SECONDS and used_while_late < gap / 10
-        return _Check(now, used, self.paused + gap if was_paused else self.paused)
+        return _WatchdogCheck(now, used, self.paused + gap if was_paused else self.paused)
 
 
 class _Suspect(NamedTuple):
@@ -119,7 +119,7 @@ class LoopMonitor:
         """During a stall: at which of the user's lines the watchdog has seen the loop, and how often."""
         self._run_seconds_at_beat: dict[int, float] = {}
         """By the id of a node's runner: how long it had run at the last heartbeat."""
-        self._last_check = self._check_at_beat = _Check(self.beat_at, SYSTEM_CLOCK.used())
+        self._last_check = self._check_at_beat = _WatchdogCheck(self.beat_at, SYSTEM_CLOCK.used())
         self._loop_thread_id = self._native_thread_id = 0
         self._runs: list[HostedRun] = []
         self._shutdown_hook: AsyncGenerator[None, None] | None = None
@@ -136,7 +136,7 @@ class LoopMonitor:
         self._native_thread_id = threading.get_native_id() if sys.platform == "linux" else 0
         self.beat_at = SYSTEM_CLOCK.now()
         self._note_wait()
-        self._last_check = self._check_at_beat = _Check(self.beat_at, SYSTEM_CLOCK.used())
+        self._last_check = self._check_at_beat = _WatchdogCheck(self.beat_at, SYSTEM_CLOCK.used())
         self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
         if HAS_THREADS:
             library_folders()  # the first call imports, and the watchdog must not: the loop may be in an import too
@@ -275,7 +275,7 @@ class LoopMonitor:
 
     # --- For both ---
 
-    def _main_suspect(self, check: _Check, stalled: float) -> _Suspect | None:
+    def _main_suspect(self, check: _WatchdogCheck, stalled: float) -> _Suspect | None:
         """Return what was seen running for longest. What was seen last may have begun only after the culprit."""
         waits, now = self._waits, seconds_without_processor(self._native_thread_id)
         if waits and now is not None and stalled - (now - waits[-1][1]) < min(stalled / 2, _OWN_STALL_SECONDS):

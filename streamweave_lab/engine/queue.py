@@ -19,7 +19,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.queue_inbox import Inbox, Lane
+from streamweave_lab.engine.queue_inbox import AcceptedItems, Inbox
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Barrier
 from streamweave_lab.graph.facts import Facts
@@ -83,7 +83,7 @@ class Queue(Source[T]):
         self.time = time_function(self, time, zone)
         self.ahead = seconds_if_duration(self, "ahead", ahead)
         self._inbox = Inbox(repr(self), size)  # the copies of all runs share it
-        self._lane = Lane()
+        self._lane = AcceptedItems()
         """The items for the run that has this copy. Its runner sets this."""
         self._wake: Callable[[], None] | None = None
         """Makes that run poll again, from any thread. None under a simulated clock, where no put can come."""
@@ -93,7 +93,7 @@ class Queue(Source[T]):
     def _become_copy(self, name: str) -> None:
         super()._become_copy(name)
         self._inbox = Inbox(repr(self), self._inbox.size)
-        self._lane = Lane()
+        self._lane = AcceptedItems()
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(sends_held=True)

@@ -22,7 +22,7 @@ from streamweave_lab.showing import how_many
 
 
 @dataclass(eq=False)
-class Lane:
+class AcceptedItems:
     """The items that were accepted for one run."""
 
     items: deque[Any] = field(default_factory=deque)
@@ -46,15 +46,15 @@ class Inbox:
         self._owner = owner
         self.size = size
         self.lock = RLock()
-        self._lanes = [Lane()]
+        self._lanes = [AcceptedItems()]
         """The oldest first."""
-        self._closed_lane = Lane(refusal="its run has ended")
+        self._closed_lane = AcceptedItems(refusal="its run has ended")
         """Stands in while there is no lane, and refuses every put."""
         self._waiting_puts: deque[tuple[asyncio.AbstractEventLoop, asyncio.Event]] = deque()
         """For each put that waits for room, in order: its loop, and the event that says that it is its turn."""
 
     @property
-    def newest(self) -> Lane:
+    def newest(self) -> AcceptedItems:
         """The lane to which puts go."""
         with self.lock:
             return self._lanes[-1] if self._lanes else self._closed_lane
@@ -91,34 +91,34 @@ class Inbox:
                     self._waiting_puts.remove(waiting_put)
                 self.notify()
 
-    def refuse(self, lane: Lane, why: str) -> None:
+    def refuse(self, lane: AcceptedItems, why: str) -> None:
         """Accept no more items for `lane`."""
         with self.lock:
             lane.refusal = lane.refusal or why
             self.notify()
 
-    def take(self, lane: Lane, limit: int) -> list[Any]:
+    def take(self, lane: AcceptedItems, limit: int) -> list[Any]:
         """Remove and return the oldest items of `lane`."""
         with self.lock:
             items = [lane.items.popleft() for _ in range(min(limit, len(lane.items)))]
             self.notify()
             return items
 
-    def times_of_taken(self, lane: Lane) -> list[float]:
+    def times_of_taken(self, lane: AcceptedItems) -> list[float]:
         """Remove and return the times at which the items were put that have left `lane`."""
         with self.lock:
             return [lane.put_at.popleft() for _ in range(len(lane.put_at) - len(lane.items))]
 
-    def join(self, run: str) -> Lane:
+    def join(self, run: str) -> AcceptedItems:
         """Return the lane of a new run, with the items that were put before the start."""
         with self.lock:
             if not self._lanes or self.newest.run is not None:
-                self._lanes.append(Lane())
+                self._lanes.append(AcceptedItems())
             self.newest.run = run
             self.notify()
             return self.newest
 
-    def leave(self, lane: Lane, *, hand_back: bool) -> None:
+    def leave(self, lane: AcceptedItems, *, hand_back: bool) -> None:
         """Remove `lane`, because its run ends.
 
         `hand_back` says that the run could not start. The lane's items and its `refusal` then pass to the earlier run,
@@ -128,7 +128,7 @@ class Inbox:
             self._lanes.remove(lane)
             if hand_back and (lane.items or lane.refusal):
                 if self.newest.refusal:
-                    self._lanes.append(Lane())
+                    self._lanes.append(AcceptedItems())
                 self.newest.items.extend(lane.items)
                 self.newest.put_at.extend(lane.put_at)
                 self.newest.refusal = lane.refusal

@@ -24,7 +24,7 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.replacing.succession import HandedOverState
 from streamweave_lab.errors import AbandonedError
-from streamweave_lab.platforms.marimo import Session, marimo_session
+from streamweave_lab.platforms.marimo import MarimoSession, marimo_session
 from streamweave_lab.recording.writer import wait_for_last_writes
 from streamweave_lab.tracebacks.script_end import Script
 
@@ -33,7 +33,7 @@ _EXIT_SECONDS = 2.0
 _PROGRAM_ENDED = "the program ended"
 
 
-class _Entry:
+class _NewestRun:
     """The newest run of one name."""
 
     def __init__(self, run: BaseRun, handed_over: HandedOverState) -> None:
@@ -48,18 +48,18 @@ class _Entry:
         return cast("LocalRun", self.run() or self._record)
 
 
-_RUNS: dict[str, _Entry] = {}
-_OF_SESSIONS: dict[Session, dict[str, _Entry]] = {}
+_RUNS: dict[str, _NewestRun] = {}
+_OF_SESSIONS: dict[MarimoSession, dict[str, _NewestRun]] = {}
 """Each session of an app has its own runs here, in place of `_RUNS`."""
 
 
-def _table() -> dict[str, _Entry]:
+def _table() -> dict[str, _NewestRun]:
     """Return the runs that the caller sees."""
     session = marimo_session()
     return _OF_SESSIONS.setdefault(session, {}) if session is not None and session.is_app else _RUNS
 
 
-def _all_tables() -> list[dict[str, _Entry]]:
+def _all_tables() -> list[dict[str, _NewestRun]]:
     return [_RUNS, *_OF_SESSIONS.values()]
 
 
@@ -73,17 +73,17 @@ def runs() -> dict[str, LocalRun]:
     return {name: entry.run_or_record() for name, entry in _table().items()}
 
 
-def _entries(session: Session | None) -> list[_Entry]:
+def _entries(session: MarimoSession | None) -> list[_NewestRun]:
     tables = [_OF_SESSIONS.get(session, {})] if session is not None and session.is_app else _all_tables()
     return [entry for table in tables for entry in list(table.values())]
 
 
-def newest_runs(session: Session | None = None) -> list[BaseRun]:
+def newest_runs(session: MarimoSession | None = None) -> list[BaseRun]:
     """Return the newest run of each name, unless it is gone: those of this process, or of a session."""
     return [run for entry in _entries(session) if (run := entry.run()) is not None]
 
 
-def active_runs(session: Session | None = None) -> list[BaseRun]:
+def active_runs(session: MarimoSession | None = None) -> list[BaseRun]:
     """Return every run of this process, or of a session, that has not ended, also those that are being replaced."""
     return [run for newest in newest_runs(session) for run in active_from(newest)]
 
@@ -101,7 +101,7 @@ def adopt(name: str, store: object) -> None:
                 _table()[name] = table.pop(name)
 
 
-def forget(session: Session) -> None:
+def forget(session: MarimoSession) -> None:
     """Drop what is kept of the runs of a session that has ended."""
     _OF_SESSIONS.pop(session, None)
 
@@ -136,7 +136,7 @@ def enter(run: BaseRun, handed_over: HandedOverState | None = None) -> BaseRun |
     if (session := marimo_session()) is not None:
         session.note_start(run.name)
     earlier = _table().get(run.name)
-    _table()[run.name] = _Entry(run, HandedOverState() if handed_over is None else handed_over)
+    _table()[run.name] = _NewestRun(run, HandedOverState() if handed_over is None else handed_over)
     return None if earlier is None else earlier.run()
 
 
@@ -144,7 +144,7 @@ def put_back(run: BaseRun, earlier: BaseRun) -> None:
     """Make `earlier` the run of its name again, because `run` could not replace it."""
     for table in _all_tables():  # the caller may be a thread that serves all sessions
         if run.name in table and table[run.name].run() is run:
-            table[run.name] = _Entry(earlier, table[run.name].handed_over)
+            table[run.name] = _NewestRun(earlier, table[run.name].handed_over)
 
 
 class _ExitHook:

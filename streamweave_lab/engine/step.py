@@ -23,7 +23,7 @@ from math import inf
 
 from streamweave_lab.engine.breakpoints.breakpoint import Breakpoint
 from streamweave_lab.engine.core.failures.interrupts import guarded
-from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Timer
+from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, ScheduledCall
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.runners.paced_source import PacedAsyncRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
@@ -137,7 +137,7 @@ class Stepper:
         """Do the same as `wake`."""
         self._has_work.set()
 
-    def call_at(self, when: float, callback: Callable[[], None]) -> Timer:
+    def call_at(self, when: float, callback: Callable[[], None]) -> ScheduledCall:
         """Call `callback` at `when`, with a timer of the run's usual host."""
         return self._host.call_at(when, callback)
 

@@ -21,7 +21,7 @@ from streamweave_lab.masking.hiding import hide_undeclared
 from streamweave_lab.platforms.hosts import cell_name
 from streamweave_lab.showing import error_chain, printable, show, show_text, traceback_text
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.tracebacks.own_line import Owner, frames_in, owner_of
+from streamweave_lab.tracebacks.own_line import CodeOwner, frames_in, owner_of
 
 _TYPICAL_OF_TYPOS = (
     "AttributeError",
@@ -129,7 +129,7 @@ def _line_of_cause(error: BaseException) -> str:
 def _own_line(traceback: str) -> str:
     """Return the place and the code of the reader's innermost line, each after a line break; "" if there is none."""
     for file, number, function in reversed(frames_in(traceback)):
-        if owner_of(file) is Owner.USER and not Path(file).is_relative_to(PACKAGE_FOLDER):
+        if owner_of(file) is CodeOwner.USER and not Path(file).is_relative_to(PACKAGE_FOLDER):
             source = "a cell" if cell_name(file) else Path(file).name  # a cell's number changes with each try
             inside = "" if function == "<module>" else f", in {function}"
             return f"\n  line {number} of {source}{inside}:\n    {linecache.getline(file, number).strip()}"

@@ -1,8 +1,8 @@
 """LiveFeed: a local server of made-up sensor readings, for lessons that need a live stream from outside.
 
 It speaks server-sent events: one long HTTP response, to which each reading is appended. A client that reconnects sends
-the id of its last event, and gets what it has missed. `_Readings` makes and keeps the readings, `_Server` accepts
-connections, and one `_Listener` serves each client in a thread of its own.
+the id of its last event, and gets what it has missed. `_Readings` makes and keeps the readings, `_FeedServer` accepts
+connections, and one `_FeedListener` serves each client in a thread of its own.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class LiveFeed:
             raise ValueError(f"LiveFeed: history must be a number of readings, 1 or more, not {history!r}")
         self._readings = _Readings(history, seed, clock)
         self.rate = rate
-        self._server: _Server | None = None
+        self._server: _FeedServer | None = None
         self._port = 0  # until the first start has been given a free port
         self._is_closed = False
         self.start()
@@ -74,7 +74,7 @@ class LiveFeed:
         if self._is_closed:
             raise RuntimeError("this LiveFeed is closed; make a new one")
         if self._server is None:
-            self._server = _Server(self._port, self._readings)
+            self._server = _FeedServer(self._port, self._readings)
             self._port = self._server.server_address[1]
 
     def stop(self) -> None:
@@ -173,12 +173,12 @@ def _power(machine: str, second: float) -> float:
     return 2.5 + math.sin(second / 3) + 0.4 * math.sin(second * 1.1)
 
 
-class _Server(ThreadingTCPServer):
+class _FeedServer(ThreadingTCPServer):
     allow_reuse_address = True
     daemon_threads = True
 
     def __init__(self, port: int, readings: _Readings) -> None:
-        super().__init__(("127.0.0.1", port), _Listener)
+        super().__init__(("127.0.0.1", port), _FeedListener)
         self.readings = readings
         self.has_ended = Event()
         self._connections: set[socket.socket] = set()
@@ -203,8 +203,8 @@ class _Server(ThreadingTCPServer):
                 connection.shutdown(socket.SHUT_RDWR)
 
 
-class _Listener(BaseHTTPRequestHandler):
-    server: _Server
+class _FeedListener(BaseHTTPRequestHandler):
+    server: _FeedServer
 
     def handle(self) -> None:
         with suppress(OSError):  # the client has left

@@ -49,7 +49,7 @@ class Shop:
         self._charge_by_key: dict[str, dict[str, Any]] = {}
         self._lock = threading.Lock()  # each request has a thread of its own
         self._closed = threading.Event()
-        self._server = _Server(("127.0.0.1", 0), _Handler)
+        self._server = _ShopServer(("127.0.0.1", 0), _ShopHandler)
         self._server.shop = self
         self.url = f"http://127.0.0.1:{self._server.server_address[1]}"
         # The server looks every 0.05 s whether it must stop, so that `close` is quick.
@@ -110,14 +110,14 @@ class Shop:
         return HTTPStatus.CREATED, charge
 
 
-class _Server(ThreadingTCPServer):
+class _ShopServer(ThreadingTCPServer):
     daemon_threads = True
     request_queue_size = 128
     shop: Shop
 
 
-class _Handler(BaseHTTPRequestHandler):
-    server: _Server
+class _ShopHandler(BaseHTTPRequestHandler):
+    server: _ShopServer
     timeout = 60
 
     def handle(self) -> None:

@@ -51,7 +51,7 @@ ANY_FIELD = Read(...)
 """Stands for code of the user's of which nothing is known."""
 
 
-class State(NamedTuple):
+class StateFacts(NamedTuple):
     """Describes the entries that a node keeps in memory."""
 
     entries: Callable[[], int]
@@ -217,7 +217,7 @@ class Facts(NamedTuple):
     """Its own counters, by the name of their field in `NodeStatus`."""
     traits: tuple[str, ...] = ()
     """The words for `NodeStatus.traits`."""
-    state: State | None = None
+    state: StateFacts | None = None
     limits: Callable[[], Collection[Bound]] | None = None
     tally: TallyRule | None = None
     rules: tuple[str, ...] = ()

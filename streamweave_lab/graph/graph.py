@@ -112,7 +112,7 @@ class Graph(OwnNames):
     """Of a shard: by node, the warning that is due if equally good items meet there."""
 
     _cluster_start: tuple[str, bool] | None = None
-    """Of a shard: the fields of the `Start` that it belongs to."""
+    """Of a shard: the fields of the `ShardedStart` that it belongs to."""
 
     _has_temporary_store: bool = False
     """Of a shard: whether its store ends with the cluster's run."""

@@ -20,7 +20,7 @@ _FEW_ROWS = 256
 _PARTS_PER_SPLIT = 6
 
 
-class Wanted(NamedTuple):
+class WantedColumns(NamedTuple):
     """What a graph needs of a source's columns."""
 
     fields: frozenset[str]
@@ -62,14 +62,14 @@ class OnColumns:
 class GivesColumns(OnColumns):
     """A source whose `poll` may return a `Columns` instead of a list, if `_columns_wanted` is set."""
 
-    _columns_wanted: Wanted | None = None
+    _columns_wanted: WantedColumns | None = None
     """The engine sets this before `opened`."""
 
     def _is_table(self) -> bool:
         """Return whether the input of this source is a table. If not, it has no columns to give."""
         return True
 
-    def _why_rows(self, wanted: Wanted) -> str | None:
+    def _why_rows(self, wanted: WantedColumns) -> str | None:
         """Return why this source must give rows, as a clause such as "it is paced"; None if it can give columns."""
         raise NotImplementedError
 

@@ -32,7 +32,7 @@ In front of a slow node it holds far fewer, because the engine makes the sources
 """
 
 
-class Side(NamedTuple):
+class PathSide(NamedTuple):
     """One side of `>>`: the ports to connect, and the edges and parts that come with them."""
 
     ports: tuple[Any, ...]
@@ -44,9 +44,9 @@ class Side(NamedTuple):
 class Inlet(Generic[I_contra]):
     """The right side of `>>`: an input port, a Step, a Sink or a Part."""
 
-    def _head(self) -> Side:
+    def _head(self) -> PathSide:
         """Return where an edge ends. For a node, that is `in_`."""
-        return Side((self.in_,))  # type: ignore[attr-defined]  # ports and parts override this
+        return PathSide((self.in_,))  # type: ignore[attr-defined]  # ports and parts override this
 
     if not TYPE_CHECKING:
 
@@ -60,9 +60,9 @@ class Inlet(Generic[I_contra]):
 class Outlet(Generic[O_co]):
     """The left side of `>>`: an output port, a Source, a Step, a Part, or a path that ends in one of these."""
 
-    def _tail(self) -> Side:
+    def _tail(self) -> PathSide:
         """Return where an edge starts. For a node, that is `out`."""
-        return Side((self.out,))  # type: ignore[attr-defined]  # ports, parts and paths override this
+        return PathSide((self.out,))  # type: ignore[attr-defined]  # ports, parts and paths override this
 
     @overload
     def __rshift__(self, target: Step[O_co, T]) -> Path[T]: ...
@@ -101,15 +101,15 @@ class Port:
 class In(Port, Inlet[I_contra]):
     """An input port. Draw to it with `a >> b.left`; several edges into one port are merged in arrival order."""
 
-    def _head(self) -> Side:
-        return Side((self,))
+    def _head(self) -> PathSide:
+        return PathSide((self,))
 
 
 class Out(Port, Outlet[T]):  # invariant, so that type checkers find a wrong item in `emit(port, item)`
     """An output port. Draw from it with `a.error >> b`; of several edges from one port each gets every item."""
 
-    def _tail(self) -> Side:
-        return Side((self,))
+    def _tail(self) -> PathSide:
+        return PathSide((self,))
 
 
 @dataclass(frozen=True, eq=False)
@@ -156,8 +156,8 @@ class ClosedPath:
         bounded = {edge: replace(edge, capacity=items) for edge in last}
         return replace(self, edges=tuple(bounded.get(edge, edge) for edge in self.edges), _last=(*bounded.values(),))
 
-    def _head(self) -> Side:
-        return Side(self._start._head().ports, self.edges, self.parts)
+    def _head(self) -> PathSide:
+        return PathSide(self._start._head().ports, self.edges, self.parts)
 
     def __repr__(self) -> str:
         return ", ".join(map(repr, self.edges))
@@ -178,8 +178,8 @@ class ClosedPath:
 class Path(Outlet[O_co], ClosedPath):
     """Edges that end in a node with the port `out`, or in a part. `>>` continues from there."""
 
-    def _tail(self) -> Side:
-        return Side(self._end._tail().ports, self.edges, self.parts)
+    def _tail(self) -> PathSide:
+        return PathSide(self._end._tail().ports, self.edges, self.parts)
 
 
 def _start_of(drawn: object) -> object:

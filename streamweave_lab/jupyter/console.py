@@ -3,7 +3,8 @@
 A *page* is a browser tab that shows the widget; there may be several. A timer on the kernel's event loop reads the run
 and hands what it read to the `Feed`. That keeps the history, and returns the message to send, if any: mostly a *frame*,
 all counters of one moment. Requests from pages go to a `Service` (the side panel, settings, advice, reports) or
-else to `Controls` (the buttons). The single widgets of the run are its *followers*: they share its reads and messages.
+else to `ButtonControls` (the buttons). The single widgets of the run are its *followers*: they share its reads and
+messages.
 
 A widget lives as long as its kernel. So when the run has ended, the console keeps only its last Status and drops the
 run. It moves on if there is a *successor*: a run that resumes from this one's state, or the restarted process of a run
@@ -33,7 +34,7 @@ from streamweave_lab.engine.readings.read_losses import RUNS_WITH_CONSOLES
 from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
 from streamweave_lab.jupyter import assets, frames
 from streamweave_lab.jupyter.base_widget import BaseWidget
-from streamweave_lab.jupyter.controls import Controls
+from streamweave_lab.jupyter.controls import ButtonControls
 from streamweave_lab.jupyter.earlier_runs import KeptRun
 from streamweave_lab.jupyter.feed import Feed, Message
 from streamweave_lab.jupyter.following import fetch_past, next_run, on_successor
@@ -43,7 +44,7 @@ from streamweave_lab.jupyter.panels.drawer import DrawerService
 from streamweave_lab.jupyter.panels.ended_incidents import EndedIncidents
 from streamweave_lab.jupyter.panels.questions import QuestionService
 from streamweave_lab.jupyter.panels.repairs import Repairs
-from streamweave_lab.jupyter.panels.settings import Settings
+from streamweave_lab.jupyter.panels.settings import SettingsPanel
 from streamweave_lab.jupyter.panels.timeline import TimelineService
 from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.static_view import static_view
@@ -74,7 +75,7 @@ class Service(Protocol):
         """Drop the reference to the run, which has ended, and answer from what is kept."""
 
 
-_SERVICES: tuple[Callable[..., Service], ...] = (DrawerService, QuestionService, Settings)
+_SERVICES: tuple[Callable[..., Service], ...] = (DrawerService, QuestionService, SettingsPanel)
 _SERVICES_WITH_FEED: tuple[Callable[..., Service], ...] = (Adviser, Reports, EndedIncidents)
 
 _SETTLE_POLL_SECONDS = 0.02
@@ -151,7 +152,7 @@ class Console(BaseWidget):
         """Reads the counters of a run in this process, faster than a Status can be built."""
         on_successor(run, self._on_successor)
         self._feed.can_mute = hasattr(run, "mute")  # a record and a user's own Run lack it
-        self._controls = None if self._loop is None else Controls(run, self._loop, self.send)
+        self._controls = None if self._loop is None else ButtonControls(run, self._loop, self.send)
         self._services = [make(run, self._loop, self._send_to_pages) for make in _SERVICES]
         self._services += [make(run, self._loop, self._send_to_pages, self._feed) for make in _SERVICES_WITH_FEED]
         self._timeline = TimelineService(run, self._loop, self._send_to_pages, self.status)

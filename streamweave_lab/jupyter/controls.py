@@ -33,7 +33,7 @@ _ALREADY = {"pause": "paused", "resume": "running"}
 _BUTTON_VERBS = {name for name, row in VERBS.items() if row.has_button}
 
 
-class Controls:
+class ButtonControls:
     """Carries out the requests of a console's buttons. Never waits, because a run in another process may be slow."""
 
     def __init__(self, run: Run, loop: AbstractEventLoop, answer: Callable[[Answer], None]) -> None:

@@ -1,8 +1,9 @@
 """Keep the earlier runs of a graph, so that the console can scroll back into them and say how each ended.
 
-Each has its last Status and a History of *frames*. A frame is all counters of one moment as an array of floats, whose
-layout depends on the graph. The graph may have been edited between two runs, so old frames are translated to the layout
-of the present graph. Runs come from this console's own memory, or from the *record* that runs leave in their store.
+Each has its last Status and a FrameHistory of *frames*. A frame is all counters of one moment as an array of floats,
+whose layout depends on the graph. The graph may have been edited between two runs, so old frames are translated to the
+layout of the present graph. Runs come from this console's own memory, or from the *record* that runs leave in their
+store.
 """
 
 from __future__ import annotations
@@ -15,8 +16,17 @@ from math import nan
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.jupyter.frame_signals import OF_NODE, OF_SINK
 from streamweave_lab.jupyter.frames import events, frame, layout, summary_message
-from streamweave_lab.jupyter.history import HISTORY_BYTES, History, Moment
-from streamweave_lab.jupyter.messages import Change, EarlierRun, NodeRefusal, Plain, ShownEnd, Summary, Visit, plain
+from streamweave_lab.jupyter.history import HISTORY_BYTES, FrameHistory, Moment
+from streamweave_lab.jupyter.messages import (
+    EarlierRun,
+    FrameChange,
+    NodeRefusal,
+    Plain,
+    RunSummary,
+    ShownEnd,
+    Visit,
+    plain,
+)
 from streamweave_lab.platforms.hosts import cell_name
 from streamweave_lab.recording.moments import history_of
 from streamweave_lab.recording.past import PastRun, choose_runs
@@ -37,13 +47,13 @@ class KeptRun:
 
     last_reported: Status
     """The last Status that the run itself reported."""
-    history: History
+    history: FrameHistory
     end: RunEnd | None = None
 
     @classmethod
     def from_record(cls, run: PastRun) -> KeptRun:
         """Return a run that was read from a record."""
-        history = History()
+        history = FrameHistory()
         add_past(history, run, zero=0.0)
         return cls(run.last, history, run.end)
 
@@ -101,7 +111,7 @@ class KeptRun:
             traceback=None if failure is None else failure.traceback,
         )
 
-    def replay(self, present: Status) -> tuple[list[bytes], dict[str, Change]]:
+    def replay(self, present: Status) -> tuple[list[bytes], dict[str, FrameChange]]:
         """Return the frames in the layout of `present`, and by the index of a frame what else changed at it.
 
         The last Status is added as a final frame.
@@ -150,13 +160,13 @@ def within_limits(runs: Sequence[KeptRun]) -> tuple[KeptRun, ...]:
     chosen = [runs[i] for i in choose_runs([run.last_reported.uptime for run in runs])]
     bytes_left = 2 * HISTORY_BYTES
     for i, run in reversed([*enumerate(chosen)]):
-        bytes_left -= sum(map(len, run.history))  # a History yields its frames, as bytes
+        bytes_left -= sum(map(len, run.history))  # a FrameHistory yields its frames, as bytes
         if bytes_left < 0:
-            chosen[i] = replace(run, history=History())
+            chosen[i] = replace(run, history=FrameHistory())
     return tuple(chosen)
 
 
-def add_past(history: History, run: PastRun, zero: float) -> None:
+def add_past(history: FrameHistory, run: PastRun, zero: float) -> None:
     """Put the recorded moments and events of a run before those that `history` has.
 
     `zero` is the time at which the run started, on the clock of `history`.
@@ -166,7 +176,7 @@ def add_past(history: History, run: PastRun, zero: float) -> None:
     history.prepend(moments, [(zero + each.at - began, events([each])[0]) for each in reversed(run.last.events)])
 
 
-def _summary_then(status: Status) -> Summary:
+def _summary_then(status: Status) -> RunSummary:
     """Return the console's summary (state, bottleneck and the like) for a Status from the past."""
     return {
         **summary_message(summary_of(status)),

@@ -23,7 +23,7 @@ from streamweave_lab.jupyter.lab.kernel import leave_pictures, listen
 from streamweave_lab.jupyter.sigterm import borrow_sigterm, give_back_sigterm
 from streamweave_lab.platforms import HAS_SHUTDOWN
 from streamweave_lab.platforms.hosts import running_shell
-from streamweave_lab.platforms.marimo import Session, marimo_session
+from streamweave_lab.platforms.marimo import MarimoSession, marimo_session
 from streamweave_lab.status.losses import losses_text
 
 _COMPLETION = "streamweave_lab.weave"
@@ -104,7 +104,7 @@ def hook_this_kernel() -> None:
         listen()
 
 
-async def end_runs(budget: float = BUDGET, session: Session | None = None) -> None:
+async def end_runs(budget: float = BUDGET, session: MarimoSession | None = None) -> None:
     """End every run of this process, or of `session`, within `budget` seconds. Works on any loop, and never raises.
 
     A run with a store is suspended, so that it can be resumed; any other run is drained. If a cell blocks the loop of a

@@ -10,8 +10,8 @@ There are three kinds of message:
 
 Nothing is sent while no page watches, but a frame a second is still kept in the history.
 
-A *whole* `Status` describes the run and each of its nodes. A `Summary` is cheaper to read; its `status` lacks the
-details of the nodes. The *record* is the history that runs keep in their store, and a `Past` is a part of it.
+A *whole* `Status` describes the run and each of its nodes. A `StatusSummary` is cheaper to read; its `status` lacks the
+details of the nodes. The *record* is the history that runs keep in their store, and a `PastRuns` is a part of it.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from typing import Any
 
 from streamweave_lab.engine.events.ways_on import FailureHelp
 from streamweave_lab.engine.readings.frame_numbers import Numbers
-from streamweave_lab.engine.readings.summary import Summary, summary_of
+from streamweave_lab.engine.readings.summary import StatusSummary, summary_of
 from streamweave_lab.jupyter import messages
 from streamweave_lab.jupyter.earlier_runs import KeptRun, add_past, within_limits
 from streamweave_lab.jupyter.frame_signals import changed_signals, memory_of, packed_signals, roles_of
@@ -39,12 +39,12 @@ from streamweave_lab.jupyter.frames import (
     to_drain,
     without_clocks,
 )
-from streamweave_lab.jupyter.history import History
+from streamweave_lab.jupyter.history import FrameHistory
 from streamweave_lab.jupyter.incidents import ended_rows, open_rows, tone_of
-from streamweave_lab.jupyter.messages import Content, News, Present, RunEvent, ShownEnd, plain
+from streamweave_lab.jupyter.messages import FeedMessage, News, Present, RunEvent, ShownEnd, plain
 from streamweave_lab.jupyter.panels.shard_rows import Row, ShardChanges, shard_rows, without_clock_fields
 from streamweave_lab.recording.moments import history_of
-from streamweave_lab.recording.past import Past
+from streamweave_lab.recording.past import PastRuns
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import MAX_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import ENDED
@@ -72,7 +72,7 @@ _MEMORY_STEP = 0.1
 """The share by which the memory must grow or shrink to count as a change. It never stands quite still."""
 
 Message = tuple[dict[str, Any], list[bytes]]
-"""A `Content`, to which the console's services add fields of their own, and the binary buffers."""
+"""A `FeedMessage`, to which the console's services add fields of their own, and the binary buffers."""
 
 
 class Viewers:
@@ -130,7 +130,7 @@ class Feed:
 
     def __init__(self) -> None:
         self.viewers = Viewers()
-        self.history = History()
+        self.history = FrameHistory()
         self.earlier: tuple[KeptRun, ...] = ()
         """The runs before this one, oldest first."""
         self.left_out = 0
@@ -210,12 +210,12 @@ class Feed:
             return self.whole_message(status)
         return message
 
-    def next_message_from_summary(self, summary: Summary, numbers: Numbers, now: float) -> Message | None:
+    def next_message_from_summary(self, summary: StatusSummary, numbers: Numbers, now: float) -> Message | None:
         """Return the message to send now, or None, for a run in this process that was read without a whole Status."""
         self._note_run(summary.status)
         return self._frame_or_beat(summary, numbers, now)
 
-    def _frame_or_beat(self, summary: Summary, numbers: Numbers, now: float) -> Message | None:
+    def _frame_or_beat(self, summary: StatusSummary, numbers: Numbers, now: float) -> Message | None:
         """Add this moment to the history. Return a frame, a beat if nothing changes, or None."""
         status = summary.status
         ended = status.state in ENDED
@@ -266,7 +266,7 @@ class Feed:
         self._sent_signals = b""
         return {"present": whole["present"]}, [whole["history"]]
 
-    def take_past(self, past: Past, status: Status, now: float) -> bool:
+    def take_past(self, past: PastRuns, status: Status, now: float) -> bool:
         """Add the recorded history from before this feed began. Return whether the pages lack any of it."""
         if not past.runs or past.runs[-1].last.started_at != status.started_at:  # it was restarted meanwhile
             return False
@@ -301,7 +301,7 @@ class Feed:
         self.left_out += len(runs) - len(self.earlier)
         self._edition += 1
 
-    def take_record(self, past: Past) -> Status:
+    def take_record(self, past: PastRuns) -> Status:
         """Show these runs, to which nothing will be added. Return the last Status of the newest."""
         *earlier, newest = map(KeptRun.from_record, past.runs)
         self.earlier = tuple(earlier)
@@ -346,7 +346,7 @@ class Feed:
     def _begin_new_run(self) -> None:
         """Keep the run among the earlier ones, because its process was restarted and has a new run."""
         self.take_earlier(self.runs(), self.incidents)
-        self.history = History()
+        self.history = FrameHistory()
         self._meter = ProgressMeter()
         self._last_reported = None
         self._resumed = None
@@ -381,7 +381,7 @@ class Feed:
         """Return the shards. Those of an ended run have all their nodes, so that pages need not ask for them."""
         return shard_rows(status, None if status.state in ENDED else self._chosen)
 
-    def _note_change(self, summary: Summary, counts: bytes, rows: dict[str, Row], now: float) -> None:
+    def _note_change(self, summary: StatusSummary, counts: bytes, rows: dict[str, Row], now: float) -> None:
         """Set `_changed_at` if anything that a user would notice differs from the last call. Clocks do not count."""
         status = summary.status
         memory = memory_of(status)
@@ -412,7 +412,7 @@ class Feed:
         if change != self._last_change:
             self._last_change, self._changed_at = change, now
 
-    def _summary_message(self, summary: Summary) -> messages.Summary:
+    def _summary_message(self, summary: StatusSummary) -> messages.RunSummary:
         return {
             **summary_message(summary),
             "resumed": self._resumed_at,
@@ -421,9 +421,9 @@ class Feed:
             "failure": plain(self.failure) if self.failure else None,
         }
 
-    def _changes_besides_numbers(self, summary: Summary) -> Content:
+    def _changes_besides_numbers(self, summary: StatusSummary) -> FeedMessage:
         """Return everything besides numbers that has changed since the last frame."""
-        content: Content = {"frame": True}
+        content: FeedMessage = {"frame": True}
         status = summary.status
         new_summary = self._summary_message(summary)
         if new_summary != self._sent_summary:

@@ -14,25 +14,25 @@ from contextlib import suppress
 from streamweave_lab.engine.any_run import internals_of
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.protocol import Run
-from streamweave_lab.recording.past import Past
+from streamweave_lab.recording.past import PastRuns
 from streamweave_lab.status.document import Status
 
 _PAUSES = (0.0, 0.5, 2.0, 10.0)
 """The seconds before each attempt to fetch the past. A run that has just started has none yet."""
 
 
-async def fetch_past(run: Run) -> Past:
+async def fetch_past(run: Run) -> PastRuns:
     """Return the past of any run; an empty one if it is not known, as when its process has an older release."""
     internals = internals_of(run)
     if not internals._may_have_past():  # such as a run without a store
-        return Past()
+        return PastRuns()
     for pause in _PAUSES:
         await asyncio.sleep(pause)
         with suppress(Exception):  # the present is worth showing alone
             past = await internals._fetch_past()
             if past.runs:
                 return past
-    return Past()
+    return PastRuns()
 
 
 def next_run(run: Run, last: Status) -> Awaitable[Run | None] | None:

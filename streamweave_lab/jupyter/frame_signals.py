@@ -9,7 +9,7 @@ from array import array
 from collections.abc import Mapping
 from math import nan
 
-from streamweave_lab.engine.readings.summary import Summary
+from streamweave_lab.engine.readings.summary import StatusSummary
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.signals.durations import Durations
 
@@ -31,7 +31,7 @@ def signal_keys(status: Status) -> list[tuple[str, ...]]:
     return keys + [(node.name, name) for node in status.nodes if node.role == "sink" for name in OF_SINK]
 
 
-def packed_signals(summary: Summary, roles: Mapping[str, str]) -> bytes:
+def packed_signals(summary: StatusSummary, roles: Mapping[str, str]) -> bytes:
     """Return the signals of the run, of each node, and of each sink. Unknown ones are NaN."""
     status = summary.status
     sinks = [summary.signals[name] for name, role in roles.items() if role == "sink"]

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.config.form import value_at
 from streamweave_lab.engine.readings.frame_numbers import HAS_CHANGES, NODE_STATES, Numbers, or_nan
-from streamweave_lab.engine.readings.summary import Summary, summary_of
+from streamweave_lab.engine.readings.summary import StatusSummary, summary_of
 from streamweave_lab.jupyter import messages
 from streamweave_lab.jupyter.frame_signals import packed_signals, roles_of, signal_keys
 from streamweave_lab.jupyter.incidents import open_rows
@@ -53,7 +53,7 @@ def topology(status: Status, url: str | None = None) -> messages.Topology:
     return {**shape(status), "url": url}
 
 
-def shape(status: Status) -> messages.Shape:
+def shape(status: Status) -> messages.RunShape:
     """Return what stays the same during a run: its names, in the order of the numbers in a frame."""
     return {
         "graph": status.graph,
@@ -150,7 +150,7 @@ def without_clocks(packed: bytes, numbers: Numbers) -> bytes:
     return packed[_FLOAT_BYTES * _HEAD_CLOCKS : _FLOAT_BYTES * (_HEAD_NUMBERS + len(numbers.counts))]
 
 
-def summary_message(summary: Summary) -> messages.Facts:
+def summary_message(summary: StatusSummary) -> messages.SummaryFacts:
     """Return the state of the run and other facts that rarely change. If it has ended, the Status must be whole."""
     status = summary.status
     drain, checkpoint = status.drain, status.checkpoint
@@ -211,7 +211,7 @@ def summary_message(summary: Summary) -> messages.Facts:
     }
 
 
-def _shards(status: Status) -> messages.Cluster | None:
+def _shards(status: Status) -> messages.ClusterHeader | None:
     """Return what the tab Shards shows above its table; None for a run on one loop."""
     parts = status.cluster.parts if status.cluster is not None and status.state not in ENDED else ()
     if not status.shards and not parts:
@@ -234,7 +234,7 @@ def _shards(status: Status) -> messages.Cluster | None:
     }
 
 
-def _counts(summary: Summary) -> list[messages.Count]:
+def _counts(summary: StatusSummary) -> list[messages.OptionalCounter]:
     """Return the counters that only some nodes have, where they are not 0."""
     return [
         {"node": node, "field": counter.field, "count": count, "text": counter.said(count)}
@@ -244,7 +244,7 @@ def _counts(summary: Summary) -> list[messages.Count]:
     ]
 
 
-def servers_and_guarantees(summary: Summary) -> dict[str, messages.End]:
+def servers_and_guarantees(summary: StatusSummary) -> dict[str, messages.ServerUser]:
     """Return the server and the delivery guarantee of each source and sink; nothing if none of them has a server."""
     servers = summary.servers
     if not servers:
@@ -260,13 +260,13 @@ def servers_and_guarantees(summary: Summary) -> dict[str, messages.End]:
     }
 
 
-def source_lags(summary: Summary) -> dict[str, int]:
+def source_lags(summary: StatusSummary) -> dict[str, int]:
     """Return the lag of each source in whole seconds, so that the summary rarely changes."""
     waits = ((name, longest_wait(each.lags)) for name, each in summary.splits.items())
     return {name: int(seconds) for name, seconds in waits if seconds is not None}
 
 
-def _waiting(waiting: Waiting | None) -> messages.Waiting | None:
+def _waiting(waiting: Waiting | None) -> messages.WaitingBarrier | None:
     """Return where a checkpoint, reload or drain waits for items in flight, and whether it will drop some."""
     if waiting is None:
         return None
@@ -281,7 +281,7 @@ def to_drain(ahead: WorkAhead | None) -> messages.ToDrain | None:
     return {"node": ahead.node, "items": ahead.items, "seconds": ceil(ahead.seconds), "enough": enough_seconds(ahead)}
 
 
-def settings(config: ConfigStatus | None) -> messages.Config | None:
+def settings(config: ConfigStatus | None) -> messages.ConfigInForce | None:
     """Return the active configuration, with a row of name, value and source for each field."""
     if config is None:
         return None

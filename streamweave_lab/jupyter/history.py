@@ -14,7 +14,7 @@ from math import inf
 from operator import itemgetter
 from typing import NamedTuple
 
-from streamweave_lab.jupyter.messages import Change, RunEvent, Summary
+from streamweave_lab.jupyter.messages import FrameChange, RunEvent, RunSummary
 from streamweave_lab.status.document import ROUTINE_EVENTS
 
 HISTORY_SECONDS = 600
@@ -35,10 +35,10 @@ class Moment(NamedTuple):
 
     at: float
     frame: bytes
-    summary: Summary
+    summary: RunSummary
 
 
-class History:
+class FrameHistory:
     """Frames, oldest first, with the summary and events of their time. One thread writes; any thread may read."""
 
     def __init__(self) -> None:
@@ -70,7 +70,7 @@ class History:
         for at, event in (*earlier, *later):
             self._add_event(at, event)
 
-    def add(self, now: float, frame: bytes, summary: Summary, events: Iterable[RunEvent]) -> None:
+    def add(self, now: float, frame: bytes, summary: RunSummary, events: Iterable[RunEvent]) -> None:
         """Keep a frame, and the events since the previous frame, which are given oldest first."""
         first = bisect_left(self._moments, now - HISTORY_SECONDS, key=lambda moment: moment.at)
         kept = [*self._moments[first:], Moment(now, frame, summary)]
@@ -91,13 +91,13 @@ class History:
             self._next_kept_at[kind] = now + _FREQUENT_SECONDS
             self._frequent.append((now, event))
 
-    def replay(self) -> tuple[list[bytes], dict[str, Change]]:
+    def replay(self) -> tuple[list[bytes], dict[str, FrameChange]]:
         """Return the frames, and by the index of a frame what changed with it: fields of the summary, and events.
 
         The indexes are text, because they are keys in JSON. The events of a frame are newest first.
         """
         moments = self._moments
-        changes: dict[str, Change] = {}
+        changes: dict[str, FrameChange] = {}
         before: Mapping[str, object] = {}
         for i, (_, _, summary) in enumerate(moments):
             if summary != before:

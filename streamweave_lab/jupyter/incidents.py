@@ -38,18 +38,18 @@ def texts_of(incident: IncidentStatus) -> list[str]:
     return [sentence, *(f"{label.strip()}: {text}" for label, text in more)]
 
 
-def open_rows(status: Status) -> list[messages.Incident]:
+def open_rows(status: Status) -> list[messages.ConsoleIncident]:
     """Return the open incidents as rows for a page."""
     limits = {(each.cause, each.node): each.limit for each in reversed(status.findings)}
     return [_row(each, limits.get((each.cause, each.node))) for each in incidents_of(status)]
 
 
-def ended_rows(incidents: Iterable[IncidentStatus]) -> list[messages.Incident]:
+def ended_rows(incidents: Iterable[IncidentStatus]) -> list[messages.ConsoleIncident]:
     """Return those that have ended, likewise."""
     return [_row(each, None) for each in incidents if each.ended is not None]
 
 
-def _row(incident: IncidentStatus, limit: str | None) -> messages.Incident:
+def _row(incident: IncidentStatus, limit: str | None) -> messages.ConsoleIncident:
     after, muted = incident.after, incident.muted
     return {
         "id": incident.id,

@@ -1,7 +1,8 @@
 """The IPython magic %weave: look at the runs of a kernel and control them from a cell.
 
-A line is parsed into a `Command` and carried out. The result is an object that the cell shows: a `Table`, or for a verb
-such as `drain` an `Asked`, which can be awaited. The file has three parts: the magic, the parser, and these results.
+A line is parsed into a `Command` and carried out. The result is an object that the cell shows: a `TextTable`, or for a
+verb such as `drain` an `Asked`, which can be awaited. The file has three parts: the magic, the parser, and these
+results.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ class WeaveMagics(Magics):
     """The magic that `%load_ext streamweave_lab` adds to IPython."""
 
     @line_magic
-    def weave(self, line: str) -> Asked | Explained | Table:
+    def weave(self, line: str) -> Asked | Explained | TextTable:
         """Look at the runs of this kernel and control them.
 
             %weave runs                           list the runs of this kernel, and those it is attached to
@@ -76,7 +77,7 @@ class WeaveMagics(Magics):
             raise UsageError(printable(str(error))) from None
 
 
-def _carry_out(command: Command) -> Asked | Explained | Table:
+def _carry_out(command: Command) -> Asked | Explained | TextTable:
     if command.verb == "runs":
         here = runs()
         elsewhere = {name: run.status() for name, run in attached(here).items()}  # runs of other processes
@@ -317,7 +318,7 @@ class Asked:
         return f"{first}<p>{text} <code>await _</code> gives its report.</p>"
 
 
-class Table:
+class TextTable:
     """Sentences, one per line, and below them a table of text. Rows whose first cell is in `bold` stand out."""
 
     def __init__(
@@ -342,7 +343,7 @@ class Table:
         return f"<tr{style}>{''.join(f'<td>{escape(cell)}</td>' for cell in row)}</tr>"
 
 
-class StatusTable(Table):
+class StatusTable(TextTable):
     """The nodes of a run at one moment. `.status` is the whole document."""
 
     def __init__(self, status: Status) -> None:
@@ -377,16 +378,16 @@ def sentence(status: Status) -> str:
     return f"{run} is not ready: {'; '.join(status.reasons)}"
 
 
-def runs_table(here: Sequence[Status], elsewhere: Mapping[str, Status] | None = None) -> Table:
+def runs_table(here: Sequence[Status], elsewhere: Mapping[str, Status] | None = None) -> TextTable:
     """Return a table of the runs of this process, and of the attached runs of others, by name."""
     others = elsewhere or {}
     if not here and not others:
-        return Table(NO_RUN, (), ())
+        return TextTable(NO_RUN, (), ())
     rows: list[tuple[str, ...]] = [(s.graph, s.state, "yes" if s.ready else "no", s.host) for s in here]
     rows += [(name, _last_state(s), "yes" if s.ready else "no", "another process") for name, s in others.items()]
     count = f"{how_many(len(here), 'run') if here else 'no runs'} in this kernel"
     attached_to = f", attached to {len(others)} in other processes" if others else ""
-    return Table(count + attached_to, ("run", "state", "ready", "runs on"), rows)
+    return TextTable(count + attached_to, ("run", "state", "ready", "runs on"), rows)
 
 
 def _last_state(status: Status) -> str:

@@ -21,7 +21,7 @@ from streamweave_lab.extras import optional
 from streamweave_lab.installation import PACKAGE
 from streamweave_lab.jupyter.extension import BUDGET, ask_to_end, end_runs
 from streamweave_lab.jupyter.sigterm import borrow_sigterm
-from streamweave_lab.platforms.marimo import SESSIONS, Session, marimo_session, private
+from streamweave_lab.platforms.marimo import SESSIONS, MarimoSession, marimo_session, private
 
 _TICK_SECONDS = 0.1
 _EXIT_SECONDS = 1.0
@@ -30,7 +30,7 @@ _FAILED = ("exception", "interrupted", "marimo-error")
 """The results of a cell after which its run continues, so that the corrected cell can resume it."""
 
 
-def hook_session(session: Session) -> None:
+def hook_session(session: MarimoSession) -> None:
     """Look after the runs of a session from now on. Safe to call twice, and on any thread."""
     if not session.is_app:
         borrow_sigterm(end_runs, BUDGET)  # marimo's own handler then exits
@@ -91,7 +91,7 @@ def _show_warnings() -> None:
     warnings.showwarning = show
 
 
-def _end_runs_after(control_loop: asyncio.Task[Any], session: Session) -> None:
+def _end_runs_after(control_loop: asyncio.Task[Any], session: MarimoSession) -> None:
     """Keep the event loop running after the control loop, until the runs of the session have ended."""
 
     async def end_session() -> None:
@@ -106,7 +106,7 @@ def _end_runs_after(control_loop: asyncio.Task[Any], session: Session) -> None:
         control_loop.add_done_callback(lambda _: asyncio.ensure_future(end_session()))
 
 
-def _tick(control_loop: Any, session: Session) -> None:
+def _tick(control_loop: Any, session: MarimoSession) -> None:
     if control_loop.done():
         return
     control_loop.get_loop().call_later(_TICK_SECONDS, _tick, control_loop, session)
@@ -118,7 +118,7 @@ def _tick(control_loop: Any, session: Session) -> None:
             _deliver_messages(control_loop.get_coro().cr_frame.f_locals, session)
 
 
-def _deliver_messages(loop_variables: dict[str, Any], session: Session) -> None:
+def _deliver_messages(loop_variables: dict[str, Any], session: MarimoSession) -> None:
     """Give our widgets the messages that wait for the end of the running cells. Other commands keep their order."""
     pending, commands = loop_variables["pending"], private("_runtime.commands")
     private("_runtime.kernel_lifecycle").drain_pending(loop_variables["control_queue"], pending)
@@ -137,7 +137,7 @@ def _deliver_messages(loop_variables: dict[str, Any], session: Session) -> None:
                 WIDGETS[command.model_id]._handle_msg(command.into_comm_payload())
 
 
-def _end_runs_without_cell(session: Session) -> None:
+def _end_runs_without_cell(session: MarimoSession) -> None:
     """End each run that no variable has, and whose cell was deleted, or has run again without starting it."""
     for name in [name for name in session.cleared if _is_settled(session.context, session.cells[name][0])]:
         session.cleared.remove(name)

@@ -15,7 +15,7 @@ from typing_extensions import TypedDict  # that of Python 3.11 forgets its bases
 
 from streamweave_lab.engine.events.ways_on import FailureHelp
 from streamweave_lab.status.document import BreakpointStatus, HoldingSplit, RefusalStatus, Standstill
-from streamweave_lab.status.ending import Ending
+from streamweave_lab.status.ending import ShownEnding
 from streamweave_lab.status.signals.figures import CheckpointRecord
 
 T = TypeVar("T")
@@ -64,7 +64,7 @@ class GraphEdge(TypedDict):
     capacity: int
 
 
-class Shape(TypedDict):
+class RunShape(TypedDict):
     """What stays the same during a run: its names, in the order of the numbers in a frame."""
 
     graph: str
@@ -73,27 +73,27 @@ class Shape(TypedDict):
     edges: list[GraphEdge]
 
 
-class Topology(Shape):
+class Topology(RunShape):
     """The shape of a run, and its address if it is in another process."""
 
     url: str | None
 
 
-class Finding(TypedDict):
+class PlacedSymptom(TypedDict):
     """One symptom at one place."""
 
     node: str | None
     sentence: str
 
 
-class Edit(TypedDict):
+class ConfigEdit(TypedDict):
     """A change of the configuration."""
 
     at: float
     by: str | None
 
 
-class Mute(TypedDict):
+class MuteNote(TypedDict):
     """The mute of an incident. Without `until`, its level was declared normal."""
 
     until: float | None
@@ -101,7 +101,7 @@ class Mute(TypedDict):
     reason: str
 
 
-class Incident(Finding):
+class ConsoleIncident(PlacedSymptom):
     """One thing that has gone wrong. Its `node` is the root."""
 
     id: str
@@ -112,14 +112,14 @@ class Incident(Finding):
     """The name of the limit that comes near."""
     began: float
     ended: float | None
-    effects: list[Finding]
-    after: Edit | None
+    effects: list[PlacedSymptom]
+    after: ConfigEdit | None
     """The edit before it, with which `sentence` ends."""
-    muted: Mute | None
+    muted: MuteNote | None
     runbook: str
 
 
-class Hang(TypedDict):
+class NodeWithHang(TypedDict):
     """A node with a call that hangs."""
 
     node: str
@@ -128,7 +128,7 @@ class Hang(TypedDict):
     is_in_threads: bool
 
 
-class End(TypedDict):
+class ServerUser(TypedDict):
     """A source or sink of a graph that uses a server."""
 
     server: str | None
@@ -139,7 +139,7 @@ class End(TypedDict):
     """Why that is not "effectively once"."""
 
 
-class Waiting(TypedDict):
+class WaitingBarrier(TypedDict):
     """A barrier that takes long."""
 
     node: str
@@ -159,7 +159,7 @@ class ToDrain(TypedDict):
     """A time limit that is enough for it."""
 
 
-class Count(TypedDict):
+class OptionalCounter(TypedDict):
     """A counter that only some nodes have."""
 
     node: str
@@ -183,7 +183,7 @@ class ClusterPart(TypedDict):
     problem: str | None
 
 
-class Cluster(TypedDict):
+class ClusterHeader(TypedDict):
     """What the tab Shards shows above its table."""
 
     text: str
@@ -192,7 +192,7 @@ class Cluster(TypedDict):
     parts: list[ClusterPart]
 
 
-class Loss(TypedDict):
+class LossLine(TypedDict):
     """A line in the account of losses. Its numbers are in the frames."""
 
     cause: str
@@ -200,13 +200,13 @@ class Loss(TypedDict):
     advice: str
 
 
-class Drain(TypedDict):
+class DrainInProgress(TypedDict):
     """A drain that has begun."""
 
     phase: str
 
 
-class Facts(TypedDict):
+class SummaryFacts(TypedDict):
     """The part of a summary that each read of a run tells."""
 
     state: str
@@ -226,7 +226,7 @@ class Facts(TypedDict):
     slow_why: str | None
     """Why `slowest` is the bottleneck."""
     standstill: Plain[Standstill] | None
-    waiting: Waiting | None
+    waiting: WaitingBarrier | None
     to_drain: ToDrain | None
     """Set if that takes long."""
     holder: str | None
@@ -234,20 +234,20 @@ class Facts(TypedDict):
     split: Plain[HoldingSplit] | None
     in_splits: list[str]
     """The sources that have splits."""
-    ends: dict[str, End]
+    ends: dict[str, ServerUser]
     behind: dict[str, int]
     """By source: for how many whole seconds its oldest item has waited outside."""
     columns: Mapping[str, str]
     """By node: whether it works on columns, where rows begin, and why."""
     costly_rows: Mapping[str, str]
     """By node at which rows cost much: why they begin there, and what to write instead."""
-    counts: list[Count]
+    counts: list[OptionalCounter]
     """Those that are not 0."""
     disorder: list[str]
     """A sentence for each node with timers that has taken items out of order."""
-    incidents: list[Incident]
+    incidents: list[ConsoleIncident]
     """The open ones, worst first."""
-    hangs: list[Hang]
+    hangs: list[NodeWithHang]
     units: dict[str, str]
     """By node: what its state counts, such as "key"."""
     lookups: list[str]
@@ -257,15 +257,15 @@ class Facts(TypedDict):
     started: float | None
     kept: Kept | None
     breakpoint: Plain[BreakpointStatus] | None
-    ending: Plain[Ending] | None
-    shards: Cluster | None
-    losses: list[Loss]
+    ending: Plain[ShownEnding] | None
+    shards: ClusterHeader | None
+    losses: list[LossLine]
     dropped_earlier: int
     """How many items the results lack from before the run resumed. The frames do not count them."""
-    drain: Drain | None
+    drain: DrainInProgress | None
 
 
-class Summary(Facts):
+class RunSummary(SummaryFacts):
     """The facts about a run that change slowly."""
 
     resumed: float | None
@@ -297,7 +297,7 @@ class RunEvent(TypedDict):
     """The word for a repair, such as "reprocess". Other events have none."""
 
 
-class Config(TypedDict):
+class ConfigInForce(TypedDict):
     """The configuration in force."""
 
     version: int
@@ -401,7 +401,7 @@ class RunOnTimeline(TypedDict):
     is_bad: bool
 
 
-class Timeline(TypedDict):
+class TimelineAnswer(TypedDict):
     """The answer to "timeline"."""
 
     points: dict[str, list[float]]
@@ -413,7 +413,7 @@ class Timeline(TypedDict):
 class Visit(TypedDict):
     """The answer to "moment". Its frames are those up to that moment."""
 
-    summary: Summary
+    summary: RunSummary
     events: list[RunEvent]
     refusals: list[Plain[NodeRefusal]]
     checkpoints: list[Plain[CheckpointRecord]]
@@ -422,22 +422,22 @@ class Visit(TypedDict):
 class News(TypedDict, total=False):
     """Whatever has changed."""
 
-    summary: Summary
+    summary: RunSummary
     events: list[RunEvent]
     """Those that are new, newest first."""
     checkpoints: list[Plain[CheckpointRecord]]
     """Those that are new, newest first."""
-    incidents: list[Incident]
+    incidents: list[ConsoleIncident]
     """Of a beat: they replace those of the summary."""
-    ended_incidents: list[Incident]
+    ended_incidents: list[ConsoleIncident]
     """Those of the last week, newest first."""
     advice: Sequence[AdviceRow]
-    config: Config | None
+    config: ConfigInForce | None
     shards: Mapping[str, Mapping[str, object] | None]
     """By number: those fields of a shard that have changed, or nothing if it is gone."""
 
 
-class Change(TypedDict, total=False):
+class FrameChange(TypedDict, total=False):
     """What changed with a frame of the history."""
 
     summary: Mapping[str, object]
@@ -451,18 +451,18 @@ class Present(News, total=False):
     """All that a new page needs."""
 
     can_mute: bool
-    past: dict[str, Change]
+    past: dict[str, FrameChange]
     """By the index of a frame."""
     edition: int
     """It rises when the past becomes known and at each restart. The following fields come with it."""
-    shape: Shape
+    shape: RunShape
     earlier: list[Plain[EarlierRun]]
     left_out: int
     recorded: Plain[ShownEnd] | None
     """Set if this is a record, in which nothing changes."""
 
 
-class Content(News, total=False):
+class FeedMessage(News, total=False):
     """A message from the feed: a frame, a beat, or the present."""
 
     frame: Literal[True]

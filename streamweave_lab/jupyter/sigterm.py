@@ -54,11 +54,11 @@ def _can_handle_signals() -> bool:
 
 
 @cache
-def _listener() -> _Listener:
-    return _Listener()
+def _listener() -> _SigtermListener:
+    return _SigtermListener()
 
 
-class _Listener:
+class _SigtermListener:
     """The handler of SIGTERM, and the thread that acts on it."""
 
     def __init__(self) -> None:

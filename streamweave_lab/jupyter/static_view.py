@@ -21,7 +21,7 @@ from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.document import NodeStatus, Status, item_count
-from streamweave_lab.status.ending import KILLED, Ending, ending
+from streamweave_lab.status.ending import KILLED, ShownEnding, ending
 from streamweave_lab.status.findings import (
     EDITED,
     alarming_roots,
@@ -223,7 +223,7 @@ def _shape(status: Status) -> GraphShape:
     return GraphShape(status.graph, nodes, tuple(EdgeShape(edge.source, edge.target) for edge in status.edges))
 
 
-def heading(status: Status, end: Ending | None) -> str:
+def heading(status: Status, end: ShownEnding | None) -> str:
     """Return the name of a run and how it has ended, without anything that depends on timing."""
     name = name_of(status)
     if end is None:

@@ -100,7 +100,7 @@ class _Copier(Pickler):
     def __init__(self, nodes: Iterable[Node], ready: dict[int, Any]) -> None:
         self._buffer = BytesIO()
         super().__init__(self._buffer, HIGHEST_PROTOCOL)
-        self._loader = _Loader(self._buffer)
+        self._loader = _CopyLoader(self._buffer)
         self._ready = self._loader.ready = ready
         self._node_ids = {*map(id, nodes)}
         self._originals: list[object] = []
@@ -147,7 +147,7 @@ class _Copier(Pickler):
         return recipe_of(value) if type(value) is count else NotImplemented
 
 
-class _Loader(Unpickler):
+class _CopyLoader(Unpickler):
     ready: dict[int, Any]
 
     def persistent_load(self, key: int) -> Any:

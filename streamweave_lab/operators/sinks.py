@@ -21,7 +21,7 @@ from streamweave_lab.errors import NotRunningError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.edges import TakesChanges
 from streamweave_lab.graph.changes.row_change import RowChange, row_key
-from streamweave_lab.graph.facts import Facts, Read, State
+from streamweave_lab.graph.facts import Facts, Read, StateFacts
 from streamweave_lab.graph.fields.picking import Names, expression_of, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import each_item, item_failure, with_times
@@ -35,7 +35,7 @@ from streamweave_lab.operators.collected.items import CollectedItems, CollectedT
 from streamweave_lab.operators.function_base import NOT_VALUES, C, FunctionNode, check_value, is_async
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.expiry import ExpireBy, keyed_state
-from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
+from streamweave_lab.operators.keyed.table import GrowingList, HasTables, StateTable
 from streamweave_lab.operators.newest.by_key import NewestByKey
 from streamweave_lab.operators.newest.rule import Newest
 from streamweave_lab.operators.reduce import no_key
@@ -110,7 +110,9 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, TakesColumns, TakesChanges
             is_quick=True,
             keeps="all",
             contents=lambda: self._collected,
-            state=State(lambda: len(self._collected or ()), "item", "use sw.Latest, or a sink that writes to a file"),
+            state=StateFacts(
+                lambda: len(self._collected or ()), "item", "use sw.Latest, or a sink that writes to a file"
+            ),
         )
 
     def opened(self) -> None:
@@ -138,7 +140,7 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, TakesColumns, TakesChanges
         """Return the items so far."""
         return cast(list[T], self._state_tables()[0])  # `returns_copy` turns the wrapper into a plain list
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         """Return the wrapper of the list, and make a new one if the list was replaced."""
         items = self._all_items()
         table = CollectedTable(items) if isinstance(items, CollectedItems) else GrowingList(items)
@@ -312,7 +314,7 @@ class Latest(Sink[T], NewestByKey[T], TakesColumns, Generic[T]):
     def _further_state(self) -> dict[str, Any]:
         return {"changing": self._changing_rows.snapshot()} if self._has_own_key else super()._further_state()
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         return (*super()._state_tables(), *(self._changing_rows.tables if self._has_own_key else []))
 
     def restore(self, state: Any) -> None:

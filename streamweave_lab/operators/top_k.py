@@ -18,7 +18,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.edges import TakesChanges
 from streamweave_lab.graph.changes.row_change import row_key
 from streamweave_lab.graph.checks.user_functions import function_name
-from streamweave_lab.graph.facts import Facts, Read, State
+from streamweave_lab.graph.facts import Facts, Read, StateFacts
 from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, names_of, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of, with_times
@@ -37,7 +37,7 @@ from streamweave_lab.operators.keyed.expiry import ExpireBy, dealt_ages, keyed_s
 from streamweave_lab.operators.keyed.on_columns.node import KeyedOnColumns
 from streamweave_lab.operators.keyed.running_results import SendsRunningResults
 from streamweave_lab.operators.keyed.standings import Entry, Standings
-from streamweave_lab.operators.keyed.table import KeyedTable, Table
+from streamweave_lab.operators.keyed.table import KeyedTable, StateTable
 from streamweave_lab.operators.newest.key_times import NO_ITEM, dealt_times
 from streamweave_lab.operators.newest.node import KeepsNewest
 from streamweave_lab.operators.newest.rule import Newest, is_deletion
@@ -192,12 +192,12 @@ class TopK(
         self._unique = row_key
         return self
 
-    def _ranked_state(self) -> State:
+    def _ranked_state(self) -> StateFacts:
         if self._incoming_changes:
-            return State(lambda: len(self._newest), "row", keeps_for=inf)
+            return StateFacts(lambda: len(self._newest), "row", keeps_for=inf)
         if self._unique is None:
             return keyed_state(self, gathers=self._key is not no_key)
-        return State(
+        return StateFacts(
             lambda: len(self._newest),
             "item",
             None if self._idle_key_seconds else "give it expire_after=",
@@ -471,7 +471,7 @@ class TopK(
             of_players["ages"] = self._key_ages.snapshot()
         return [self._key_table, self._newest, of_players] if of_players else [self._key_table, self._newest]
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         return (*super()._state_tables(), self._newest) if self._unique else super()._state_tables()
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:

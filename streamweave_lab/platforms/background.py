@@ -14,7 +14,7 @@ if IN_BROWSER:
 HAS_THREADS = not IN_BROWSER
 
 
-class Timer(Protocol):
+class BackgroundTimer(Protocol):
     """A call that is still to come."""
 
     def cancel(self) -> None:
@@ -37,7 +37,7 @@ Pauses = Iterator[tuple[Wakeup, float]]
 """Work as a generator. To pause, it yields the event that ends the pause early, and the longest wait in seconds."""
 
 
-def call_after(seconds: float, callback: Callable[[], object]) -> Timer:
+def call_after(seconds: float, callback: Callable[[], object]) -> BackgroundTimer:
     """Call back after real seconds. On a computer, that works also while the caller's thread is blocked."""
     if not HAS_THREADS:
         return PAGE_LOOP.call_later(seconds, callback)

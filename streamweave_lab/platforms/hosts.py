@@ -18,7 +18,7 @@ from types import FrameType
 from typing import Any, TypeVar
 
 from streamweave_lab.platforms import IN_BROWSER
-from streamweave_lab.platforms.marimo import Session, marimo_session
+from streamweave_lab.platforms.marimo import MarimoSession, marimo_session
 
 T = TypeVar("T")
 
@@ -44,7 +44,7 @@ def _instance_of(module: str, name: str) -> Any:
 def in_kernel() -> bool:
     """Return whether this process runs the cells of a notebook, on a computer or in a browser."""
     in_jupyter = "pyodide_kernel" in sys.modules if IN_BROWSER else ipykernel_app() is not None
-    return in_jupyter or Session.has_been_any or marimo_session() is not None
+    return in_jupyter or MarimoSession.has_been_any or marimo_session() is not None
 
 
 def in_kernel_with_signals() -> bool:

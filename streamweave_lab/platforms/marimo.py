@@ -2,7 +2,8 @@
 
 `marimo edit` gives each notebook a process. `marimo run` serves it as an *app*: each browser tab gets a *session*,
 which is a thread of the server. marimo knows a session only on that thread, and shows printed text only while a cell
-runs. A run works between cells and on other threads, so a Session keeps what is needed to reach the page from there.
+runs. A run works between cells and on other threads, so a MarimoSession keeps what is needed to reach the page from
+there.
 """
 
 from __future__ import annotations
@@ -14,14 +15,14 @@ from contextvars import Context, copy_context
 from typing import Any
 
 
-class Session:
+class MarimoSession:
     """One notebook. `context` is marimo's RuntimeContext of it."""
 
     has_been_any = False
     """Whether this process has had a session. The server of an app may have none at present."""
 
     def __init__(self, context: Any) -> None:
-        Session.has_been_any = True
+        MarimoSession.has_been_any = True
         self.context = context
         self.is_app: bool = context.session_mode == "run"
         self.thread: threading.Thread | None = None
@@ -94,7 +95,7 @@ class _Disposal:
         return True
 
 
-SESSIONS: dict[int, Session] = {}
+SESSIONS: dict[int, MarimoSession] = {}
 """The open sessions that have used this package, by the id of their variables, which a `mo.Thread` shares."""
 _THREAD = threading.local()
 
@@ -104,13 +105,13 @@ def private(module: str) -> Any:
     return sys.modules.get(f"marimo.{module}")
 
 
-def marimo_session() -> Session | None:
+def marimo_session() -> MarimoSession | None:
     """Return the session for which this thread works; None outside marimo, and if a notebook is run as a script."""
     context = getattr(private("_runtime.context.types"), "safe_get_context", lambda: None)()
     while context is not None and context.parent is not None:  # a notebook that is embedded in another
         context = context.parent
     if context is not None and hasattr(context, "session_mode"):
-        return SESSIONS.get(id(context.globals)) or SESSIONS.setdefault(id(context.globals), Session(context))
+        return SESSIONS.get(id(context.globals)) or SESSIONS.setdefault(id(context.globals), MarimoSession(context))
     edited = (each for each in list(SESSIONS.values()) if not each.is_app)  # it has the whole process
     return getattr(_THREAD, "session", None) or next(edited, None)
 

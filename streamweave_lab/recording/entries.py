@@ -57,7 +57,7 @@ _MAX_CONTENT_BYTES = 200_000_000
 _SEGMENT_NAME = re.compile(r"(.+)\.(\d{1,12})-(\d{1,12})-(\d{1,4})\.v(\d{1,4})")  # key.run-number-level.vVERSION
 
 
-class Entry(NamedTuple):
+class RecordEntry(NamedTuple):
     """One snapshot, event or heartbeat. `at` is its wall time, and `content` is compressed JSON."""
 
     kind: bytes
@@ -65,7 +65,7 @@ class Entry(NamedTuple):
     content: bytes
 
     @classmethod
-    def of(cls, kind: bytes, at: float, value: object) -> Entry:
+    def of(cls, kind: bytes, at: float, value: object) -> RecordEntry:
         """Return an entry with `value` as its content."""
         try:
             text = msgspec.json.encode(value, enc_hook=_to_json_value)
@@ -103,13 +103,13 @@ def _to_json_value(value: Any) -> Any:
 _adapter = cache(TypeAdapter[Any])
 
 
-def pack_entries(entries: Iterable[Entry]) -> bytes:
+def pack_entries(entries: Iterable[RecordEntry]) -> bytes:
     """Return entries as they are stored."""
     bodies = (_HEADER.pack(kind, at, len(content)) + content for kind, at, content in entries)
     return b"".join(_MAGIC + _CHECKSUM.pack(zlib.crc32(body)) + body for body in bodies)
 
 
-def unpack_entries(data: bytes) -> tuple[list[Entry], int]:
+def unpack_entries(data: bytes) -> tuple[list[RecordEntry], int]:
     """Return the intact entries in the content of a segment, and the number of damaged bytes around them."""
     entries = []
     intact_bytes = 0
@@ -121,7 +121,7 @@ def unpack_entries(data: bytes) -> tuple[list[Entry], int]:
         kind, at, length = _HEADER.unpack_from(data, body)
         end = body + _HEADER.size + length
         if end <= len(data) and checksum == zlib.crc32(data[body:end]):
-            entries.append(Entry(kind, at, data[body + _HEADER.size : end]))
+            entries.append(RecordEntry(kind, at, data[body + _HEADER.size : end]))
             intact_bytes += end - start
             start = data.find(_MAGIC, end)
         else:
@@ -129,13 +129,13 @@ def unpack_entries(data: bytes) -> tuple[list[Entry], int]:
     return entries, len(data) - intact_bytes
 
 
-def read_entries(storage: RecordStorage, name: str) -> list[Entry]:
+def read_entries(storage: RecordStorage, name: str) -> list[RecordEntry]:
     """Return the intact entries in a file of the record; none if it is gone."""
     entries, _damaged_bytes = unpack_entries(storage.read(name) or b"")
     return entries
 
 
-def last_heartbeat(entries: Sequence[Entry]) -> RunEnd | None:
+def last_heartbeat(entries: Sequence[RecordEntry]) -> RunEnd | None:
     """Return the content of the newest heartbeat that can be read; None if there is none."""
     for entry in reversed(entries):
         if entry.kind == HEARTBEAT and (heartbeat := entry.value(RunEnd)):
@@ -143,7 +143,7 @@ def last_heartbeat(entries: Sequence[Entry]) -> RunEnd | None:
     return None
 
 
-def last_memory(entries: Sequence[Entry]) -> Memory | None:
+def last_memory(entries: Sequence[RecordEntry]) -> Memory | None:
     """Return the newest Memory that can be read; None if there is none."""
     return next(filter(None, (each.value(Memory) for each in reversed(entries) if each.kind == MEMORY)), None)
 

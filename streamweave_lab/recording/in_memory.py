@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from threading import Lock
 
-from streamweave_lab.recording.entries import HEARTBEAT, Entry, unpack_entries
+from streamweave_lab.recording.entries import HEARTBEAT, RecordEntry, unpack_entries
 from streamweave_lab.recording.segments import SegmentLog
 from streamweave_lab.state.record_storage import MemoryRecordStorage
 from streamweave_lab.status.run_end import RunEnd
@@ -28,11 +28,11 @@ class RecordInMemory:
         """The number of the run, counted from 1."""
         return self._log.run
 
-    def add(self, entries: Sequence[Entry], heartbeat: RunEnd) -> None:
-        """Keep entries and a heartbeat, as a Writer does."""
+    def add(self, entries: Sequence[RecordEntry], heartbeat: RunEnd) -> None:
+        """Keep entries and a heartbeat, as a RecordWriter does."""
         with self._lock:
             numbered = replace(heartbeat, number=self.number)
-            self._log.add([*entries, Entry.of(HEARTBEAT, heartbeat.heard_at or 0.0, numbered)])
+            self._log.add([*entries, RecordEntry.of(HEARTBEAT, heartbeat.heard_at or 0.0, numbered)])
             self._log.delete_old_runs(0)
             self._log.make_room()
 

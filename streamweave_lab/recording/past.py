@@ -52,7 +52,7 @@ class PastRun:
 
 
 @dataclass(frozen=True)
-class Past:
+class PastRuns:
     """Runs of one graph, oldest first."""
 
     runs: tuple[PastRun, ...] = ()
@@ -60,7 +60,7 @@ class Past:
     """How many runs of the record are not among these."""
 
 
-def past_in(runs: Sequence[RecordedRun], moments: int) -> Past:
+def past_in(runs: Sequence[RecordedRun], moments: int) -> PastRuns:
     """Return the newest and the longest of these runs, with about so many `moments` in all."""
     chosen = [runs[i] for i in choose_runs([_duration(run.times) for run in runs])]
     readable = [(run, last) for run in chosen if (last := run.last_status()) is not None]
@@ -72,12 +72,12 @@ def past_in(runs: Sequence[RecordedRun], moments: int) -> Past:
         statuses = (run.moment(index) for index in indexes)  # None for one that cannot be read
         earlier = (status for status in statuses if status is not None and status.uptime < last.uptime)
         past_runs.append(PastRun(run.end, last, tuple(earlier)))
-    return Past(tuple(past_runs), left_out=len(runs) - len(past_runs))
+    return PastRuns(tuple(past_runs), left_out=len(runs) - len(past_runs))
 
 
-def recent_past_in(record: Record | None) -> Past:
+def recent_past_in(record: Record | None) -> PastRuns:
     """Return what the console of a live run shows of its record, if it has one."""
-    return Past() if record is None else past_in(record.runs, _LIVE_MOMENTS)
+    return PastRuns() if record is None else past_in(record.runs, _LIVE_MOMENTS)
 
 
 def _duration(times: Sequence[float]) -> float:

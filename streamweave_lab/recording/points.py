@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from struct import Struct
 from typing import NamedTuple
 
-from streamweave_lab.recording.entries import POINT, Entry
+from streamweave_lab.recording.entries import POINT, RecordEntry
 from streamweave_lab.status.document import Status
 
 UNKNOWN = -1.0
@@ -49,12 +49,12 @@ class Point(NamedTuple):
     memory: float
     state: float
 
-    def entry(self) -> Entry:
+    def entry(self) -> RecordEntry:
         """Return it as it is stored."""
-        return Entry(POINT, self.at, _STORED.pack(*self[1:]))
+        return RecordEntry(POINT, self.at, _STORED.pack(*self[1:]))
 
 
-def points_in(entries: Iterable[Entry]) -> list[Point]:
+def points_in(entries: Iterable[RecordEntry]) -> list[Point]:
     """Return the points among these entries. A later release may add fields at the end."""
     whole = (each for each in entries if each.kind == POINT and len(each.content) >= _STORED.size)
     return [Point(each.at, *_STORED.unpack_from(each.content)) for each in whole]

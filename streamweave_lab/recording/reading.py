@@ -28,7 +28,7 @@ from streamweave_lab.recording.entries import (
     MOMENT,
     ROUTINE,
     VERSION,
-    Entry,
+    RecordEntry,
     Segment,
     last_heartbeat,
     last_memory,
@@ -69,7 +69,7 @@ class SeveralGraphsError(StateError):
 class RecordedRun:
     """One run in a record. `end` says how it ended. Its events and moments are decoded when they are asked for."""
 
-    def __init__(self, entries: Sequence[Entry], end: RunEnd) -> None:
+    def __init__(self, entries: Sequence[RecordEntry], end: RunEnd) -> None:
         self.end = end
         self._entries = entries
         self._moments = [entry for entry in entries if entry.kind == MOMENT]
@@ -312,7 +312,7 @@ def read_from_storage(storage: RecordStorage, graph: str | None) -> Record:
     Raises: StateError, and the errors of the storage.
     """
     segments = _read_segments(storage, graph)
-    entries: dict[int, dict[Entry, None]] = {}  # by run; ordered sets, because a crash may leave an entry twice
+    entries: dict[int, dict[RecordEntry, None]] = {}  # by run; ordered sets, because a crash may leave an entry twice
     damaged = 0
     for segment, data in segments.items():
         intact, damaged_here = unpack_entries(data)
@@ -366,7 +366,7 @@ def _read_graph_name(storage: RecordStorage, segment: Segment) -> str:
     return end.graph if end else segment.key
 
 
-def _make_run(number: int, entries: Sequence[Entry]) -> RecordedRun:
+def _make_run(number: int, entries: Sequence[RecordEntry]) -> RecordedRun:
     end = last_heartbeat(entries) or RunEnd("unknown", number=number, heard_at=entries[-1].at)
     return RecordedRun(entries, as_killed(end))
 

@@ -23,12 +23,12 @@ from threading import Lock
 from streamweave_lab.actor import SIGNAL_BY_ACTOR
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.platforms.background import Pauses, Wakeup, keep_working
-from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MEMORY, MOMENT, PIN, ROUTINE, Entry
+from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MEMORY, MOMENT, PIN, ROUTINE, RecordEntry
 from streamweave_lab.recording.in_memory import RecordInMemory
 from streamweave_lab.recording.moments import history_of, shortened
 from streamweave_lab.recording.points import PointMaker
 from streamweave_lab.recording.thinning import thin_by_half
-from streamweave_lab.recording.writer import Writer
+from streamweave_lab.recording.writer import RecordWriter
 from streamweave_lab.status.document import ROUTINE_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import ENDED, run_end_of
 from streamweave_lab.status.findings import is_by_hand
@@ -67,7 +67,7 @@ class Recorder:
     def __init__(self, status: Callable[[], Status | None], after_sample: Callable[[], None] = lambda: None) -> None:
         self._get_status = status
         self._after_sample = after_sample
-        self.writer: Writer | None = None
+        self.writer: RecordWriter | None = None
         """Set by the owner if the run has a store."""
         self.in_memory: RecordInMemory | None = None
         """Set by the owner. It gets the entries while there is no writer."""
@@ -85,9 +85,9 @@ class Recorder:
         self._new_events: deque[EventStatus] = deque(maxlen=_MAX_NEW_EVENTS)
         self._latest_routine: dict[tuple[str, str | None], EventStatus] = {}
         """Of the ROUTINE_EVENTS since the last write, only the latest for each name and node."""
-        self._recent: list[Entry] = []
-        self._unwritten_memory: list[Entry] = []
-        self._unwritten: list[Entry] | None = None
+        self._recent: list[RecordEntry] = []
+        self._unwritten_memory: list[RecordEntry] = []
+        self._unwritten: list[RecordEntry] | None = None
         """The entries since the last write. None before the first write, which takes `_recent` instead."""
         self._heartbeat = RunEnd("running", process=f"{socket.gethostname()}:{os.getpid()}")
         self._last_activity: object = None
@@ -95,7 +95,7 @@ class Recorder:
         self._recorded_history: tuple[CheckpointRecord, ...] = ()
         self._points = PointMaker()
         self._recorded_incidents: set[object] = set()
-        self._not_in_memory: list[Entry] = []
+        self._not_in_memory: list[RecordEntry] = []
         self._is_idle = False
         self._idle_status: Status | None = None
         """The latest sample while idle. It is recorded when activity returns, so that rates rise at the right time."""
@@ -159,19 +159,19 @@ class Recorder:
         if self.writer is not None:
             self.writer.close()
 
-    def recent(self) -> list[Entry]:
+    def recent(self) -> list[RecordEntry]:
         """Return the entries of the last ten minutes up to now, and a heartbeat."""
         self.sample()
         with self._lock:
             idle_moments = _moment_entries(self._idle_status)
             idle_point = self._idle_status and self._points.up_to(self._idle_status)
-            routine = [Entry.of(ROUTINE, event.at, event) for event in self._latest_routine.copy().values()]
+            routine = [RecordEntry.of(ROUTINE, event.at, event) for event in self._latest_routine.copy().values()]
             return [
                 *self._recent,
                 *routine,
                 *idle_moments,
                 *([idle_point.entry()] if idle_point else []),
-                Entry.of(HEARTBEAT, self._heartbeat.heard_at or 0.0, self._heartbeat),
+                RecordEntry.of(HEARTBEAT, self._heartbeat.heard_at or 0.0, self._heartbeat),
             ]
 
     def sample(self, *, is_urgent: bool = False, pause: float = SAMPLE_SECONDS) -> bool:
@@ -232,7 +232,7 @@ class Recorder:
             moments = _moment_entries(self._idle_status, status, known=self._recorded_history)
             self._recorded_history = history_of(status)
             points = [each.entry() for each in self._points.follow(filter(None, (self._idle_status, status)))]
-            happened = [Entry.of(EVENT, event.at, event) for event in events]
+            happened = [RecordEntry.of(EVENT, event.at, event) for event in events]
             self._add_entries([*happened, *moments, *points, *self._pins(status, events)], status.taken_at)
             self._last_activity = activity
             self._idle_status = None
@@ -242,7 +242,7 @@ class Recorder:
             next_within = IDLE_SECONDS if self._is_idle else max(pause, BEHIND_SECONDS) + 1
             self._write(replace(heartbeat, silent_seconds=next_within))
 
-    def _pins(self, status: Status, events: list[EventStatus]) -> list[Entry]:
+    def _pins(self, status: Status, events: list[EventStatus]) -> list[RecordEntry]:
         """Pin each edit or repair, and this moment if it is the first after one or shows an incident in a new form."""
         before, self._recorded_incidents = (
             self._recorded_incidents,
@@ -251,7 +251,7 @@ class Recorder:
         times = [event.at for event in events if is_by_hand(event)]
         if times or self._recorded_incidents - before:
             times.append(status.taken_at)
-        return [Entry(PIN, at, b"") for at in times]
+        return [RecordEntry(PIN, at, b"") for at in times]
 
     def _add_memory(self, status: Status) -> None:
         """Have the judge's memory written, if that or the open incidents have changed."""
@@ -261,15 +261,15 @@ class Recorder:
             return
         self._recorded_memory = memory, shown
         memory = memory.with_open(status.incidents)
-        entry = Entry.of(MEMORY, status.taken_at, memory)
+        entry = RecordEntry.of(MEMORY, status.taken_at, memory)
         if len(entry.content) > self.writer.max_bytes * _MEMORY_SHARE:
-            entry = Entry.of(MEMORY, status.taken_at, memory.shortened())
+            entry = RecordEntry.of(MEMORY, status.taken_at, memory.shortened())
         self._unwritten_memory = [entry]
 
     def _write(self, heartbeat: RunEnd) -> None:
         """Hand the unwritten entries and a heartbeat to the writer once writing has begun, or keep them in memory."""
         routine = [self._latest_routine.pop(key) for key in list(self._latest_routine)]
-        self._add_entries([Entry.of(ROUTINE, event.at, event) for event in routine], heartbeat.heard_at or 0.0)
+        self._add_entries([RecordEntry.of(ROUTINE, event.at, event) for event in routine], heartbeat.heard_at or 0.0)
         self._written_at = SYSTEM_CLOCK.now()
         self._written_memory = heartbeat.memory_bytes or 0
         if self._may_write and self.writer is not None:
@@ -280,7 +280,7 @@ class Recorder:
             self.in_memory.add(self._not_in_memory, heartbeat)
         self._not_in_memory = []
 
-    def _add_entries(self, entries: list[Entry], wall: float) -> None:
+    def _add_entries(self, entries: list[RecordEntry], wall: float) -> None:
         """Add entries to the unwritten and the recent ones. Drop recent ones that are too old at the time `wall`."""
         if self._unwritten is not None:
             self._unwritten += entries
@@ -305,11 +305,11 @@ class Recorder:
         return run_end_of(status, heartbeat)
 
 
-def _moment_entries(*statuses: Status | None, known: tuple[CheckpointRecord, ...] = ()) -> list[Entry]:
+def _moment_entries(*statuses: Status | None, known: tuple[CheckpointRecord, ...] = ()) -> list[RecordEntry]:
     entries = []
     for status in filter(None, statuses):
         with suppress(TypeError, ValueError):  # figures that cannot be written must not cost the run's events and end
-            entries.append(Entry.of(MOMENT, status.taken_at, shortened(status, known)))
+            entries.append(RecordEntry.of(MOMENT, status.taken_at, shortened(status, known)))
     return entries
 
 

@@ -2,7 +2,7 @@
 
 The record is the history of a graph's runs: snapshots of their Status, their events, and heartbeats that say how a run
 stands. These entries are stored in segments, which are append-only files. Runs are numbered, and each has its own
-segments. The record's Writer is the only caller, from one thread.
+segments. The RecordWriter is the only caller, from one thread.
 
 When the record is full, old segments are thinned: two neighbours are merged into one with half of their entries. The
 `level` of a segment counts how often that has happened, so the further back one looks, the less detail there is.
@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from streamweave_lab.grouping import totals
 from streamweave_lab.recording.entries import (
     VERSION,
-    Entry,
+    RecordEntry,
     Segment,
     last_heartbeat,
     last_memory,
@@ -61,7 +61,7 @@ class SegmentLog:
         self.run = self._current.run
         """The number of the new run."""
 
-    def add(self, entries: Sequence[Entry]) -> None:
+    def add(self, entries: Sequence[RecordEntry]) -> None:
         """Append entries of the new run. Begin a new segment if they do not fit into the current one."""
         data = pack_entries(entries)
         if self._current in self._sizes and self._sizes[self._current] + len(data) > self._segment_bytes:

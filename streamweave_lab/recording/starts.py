@@ -20,7 +20,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.recording.entries import (
     HEARTBEAT,
     VERSION,
-    Entry,
+    RecordEntry,
     last_heartbeat,
     pack_entries,
     read_entries,
@@ -74,7 +74,7 @@ class StartNote:
         now = SYSTEM_CLOCK.wall()
         self._note = replace(self._note, heard_at=now, **changes)
         # A note has the same format as a heartbeat, the entry by which a record says how its run stands.
-        self._storage.append(self._file_name, pack_entries([Entry.of(HEARTBEAT, now, self._note)]))
+        self._storage.append(self._file_name, pack_entries([RecordEntry.of(HEARTBEAT, now, self._note)]))
 
 
 def starts_in(storage: RecordStorage, graph: str) -> dict[str, RunEnd]:

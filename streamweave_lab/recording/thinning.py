@@ -6,7 +6,7 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from statistics import median_high
 
-from streamweave_lab.recording.entries import EVENT, MOMENT, PIN, POINT, Entry
+from streamweave_lab.recording.entries import EVENT, MOMENT, PIN, POINT, RecordEntry
 from streamweave_lab.recording.points import merged, points_in
 
 _POINTS_IN_SEGMENT = 0.05
@@ -20,7 +20,7 @@ _MERGED_WIDTH = 2.5
 """A merged point covers up to so many usual ones. So a long idle time does not swallow the busy time beside it."""
 
 
-def thin_by_half(entries: Sequence[Entry], segment_bytes: int) -> list[Entry]:
+def thin_by_half(entries: Sequence[RecordEntry], segment_bytes: int) -> list[RecordEntry]:
     """Return every second entry of each kind, and always the last. The entries are those of one run.
 
     Pinned entries stay, and so does the moment of the highest rate. All events stay, unless they fill half a segment.
@@ -46,10 +46,10 @@ def thin_by_half(entries: Sequence[Entry], segment_bytes: int) -> list[Entry]:
         width = _MERGED_WIDTH * median_high(each.seconds for each in points)
         points = merged(points, lambda _: width)
     kept = (entry for i, entry in enumerate(entries) if i not in dropped)
-    return [*(each.entry() for each in points), *(Entry(PIN, at, b"") for at in pins), *kept]
+    return [*(each.entry() for each in points), *(RecordEntry(PIN, at, b"") for at in pins), *kept]
 
 
-def _kept_for(entries: Sequence[Entry], times: Sequence[float]) -> set[int]:
+def _kept_for(entries: Sequence[RecordEntry], times: Sequence[float]) -> set[int]:
     """Return the indices of the events and moments at these times, and of the moments that give each its rates."""
     wanted = set(times)
     kept = {i for i, entry in enumerate(entries) if entry.kind in (EVENT, MOMENT) and entry.at in wanted}
@@ -61,5 +61,5 @@ def _kept_for(entries: Sequence[Entry], times: Sequence[float]) -> set[int]:
     return kept
 
 
-def _bytes_of(entries: Sequence[Entry], indices: set[int]) -> int:
+def _bytes_of(entries: Sequence[RecordEntry], indices: set[int]) -> int:
     return sum(len(entries[i].content) for i in indices)

@@ -1,8 +1,8 @@
 """Write the record of one run, its history of Statuses and events, to the record storage of its store.
 
-A Writer works in a thread of its own, so that a storage that fails or hangs holds up nothing else. It first reads how
-the previous run ended. Then it writes the entries that `add` queues. Each write ends with a heartbeat: a RunEnd that
-says how the run stands, and is its last word if the process is killed. After a failure the entries stay queued,
+A RecordWriter works in a thread of its own, so that a storage that fails or hangs holds up nothing else. It first reads
+how the previous run ended. Then it writes the entries that `add` queues. Each write ends with a heartbeat: a RunEnd
+that says how the run stands, and is its last word if the process is killed. After a failure the entries stay queued,
 `problem` says why, and the thread tries again.
 
 It writes only while the run has the lease, the lock that lets one run at a time write a graph's state to the store. The
@@ -20,7 +20,7 @@ from weakref import WeakSet
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
-from streamweave_lab.recording.entries import HEARTBEAT, Entry
+from streamweave_lab.recording.entries import HEARTBEAT, RecordEntry
 from streamweave_lab.recording.segments import SegmentLog
 from streamweave_lab.recording.thinning import thin_by_half
 from streamweave_lab.showing import byte_size, show_error, show_text
@@ -48,7 +48,7 @@ _CLOSE_SECONDS = 10.0
 _MAX_FIRST_BAD_CHARACTERS = 400
 """The longest description of how the first run of a crash loop ended."""
 
-_CLOSED_WRITERS: WeakSet[Writer] = WeakSet()
+_CLOSED_WRITERS: WeakSet[RecordWriter] = WeakSet()
 
 
 @dataclass(frozen=True)
@@ -64,7 +64,7 @@ class RecordTarget:
     """Returns the size of the run's last checkpoint."""
 
 
-class Writer:
+class RecordWriter:
     """The writing thread of one run. It calls `notify` when it has read `previous`, and at its first `problem`."""
 
     def __init__(self, target: RecordTarget, notify: Callable[[], None]) -> None:
@@ -86,7 +86,7 @@ class Writer:
         self._log: SegmentLog | None = None
         """The graph's record in the storage; None until it has been read."""
         self._changed = Condition()
-        self._waiting: list[Entry] = []
+        self._waiting: list[RecordEntry] = []
         self._heartbeat: RunEnd | None = None
         """The newest heartbeat if it is still to be written; None if there is nothing to write."""
         self._problem = ""
@@ -107,7 +107,7 @@ class Writer:
             self.first.set_result(None)
             self.done.set_result(None)
 
-    def add(self, entries: Sequence[Entry], heartbeat: RunEnd) -> None:
+    def add(self, entries: Sequence[RecordEntry], heartbeat: RunEnd) -> None:
         """Queue entries, and the heartbeat that is to follow them. If too much waits, drop about half of it."""
         with self._changed:
             self._waiting += entries
@@ -214,7 +214,7 @@ class Writer:
                 return
             self._check_room()
             complete = self._with_crash_loop(replace(heartbeat, number=log.run))
-            log.add([*entries, Entry.of(HEARTBEAT, complete.heard_at or 0.0, complete)])
+            log.add([*entries, RecordEntry.of(HEARTBEAT, complete.heard_at or 0.0, complete)])
             is_written = True
             self._has_written = True
         finally:

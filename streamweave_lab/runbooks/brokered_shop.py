@@ -15,7 +15,7 @@ from pathlib import Path
 from threading import Event
 from typing import NamedTuple
 
-from streamweave_lab.connector_base.server import AwayError, Server
+from streamweave_lab.connector_base.server import AwayError, ServerSettings
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.messages.source import MessageSource
@@ -43,11 +43,11 @@ def graph() -> Graph:
     return Graph("shop", numbered_rows(OrderTopic("orders", Path(_ADDRESS_FILE).read_text()) >> audit()))
 
 
-class OrderTopic(MessageSource[int, Server]):
+class OrderTopic(MessageSource[int, ServerSettings]):
     """The orders of the drill's broker. It is made with a node name and the broker's address."""
 
     guarantee = "effectively once"
-    _server_type = Server  # the base class makes `self.server` of this type from the address
+    _server_type = ServerSettings  # the base class makes `self.server` of this type from the address
 
     def splits(self) -> list[str]:
         """Return the names of the partitions."""

@@ -27,7 +27,7 @@ from streamweave_lab.extras import MODULES
 from streamweave_lab.runbooks import cluster_orders
 from streamweave_lab.runbooks.drill import FireDrill
 from streamweave_lab.runbooks.programs import postgres
-from streamweave_lab.runbooks.shards import Committing, busy_workers, newest_event
+from streamweave_lab.runbooks.shards import KeepsCommitting, busy_workers, newest_event
 from streamweave_lab.runbooks.waiting import wait_until
 
 _GRAPH = f"{cluster_orders.__name__}:graph"
@@ -90,7 +90,7 @@ class ClusterDrill(FireDrill):
         await wait_until("the drill's cluster is up", is_up)
         await super().start(graph, *self._cluster_options(), *options)
         await wait_until("the drill's service has written rows", self._largest_output_bytes)
-        await self.incident.until("all shards commit", Committing())
+        await self.incident.until("all shards commit", KeepsCommitting())
         await self.incident.until(
             "each worker has a shard", lambda status: len(busy_workers(status)) == len(self.workers)
         )
@@ -180,7 +180,7 @@ class ClusterDrill(FireDrill):
 
     async def verify(self) -> None:
         """Wait until all shards commit, and then check the orders as a FireDrill does."""
-        await self.incident.until("all shards commit", Committing())
+        await self.incident.until("all shards commit", KeepsCommitting())
         await super().verify()
 
     def close(self) -> None:

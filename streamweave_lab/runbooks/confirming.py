@@ -15,9 +15,9 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from streamweave_lab.errors import RemoteError
-from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis, Finding, diagnose
+from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis, FoundCause, diagnose
 from streamweave_lab.runbooks.diagnosis.causes import PROCESS_CAUSES, STOPPING_CAUSES
-from streamweave_lab.runbooks.incident import Change, Incident, Output, masked
+from streamweave_lab.runbooks.incident import Incident, Output, ProposedCommands, masked
 from streamweave_lab.runbooks.trend import check_watch_seconds
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
@@ -48,13 +48,13 @@ class Examination:
         return self.diagnosis.cause is Cause.UNKNOWN or self.diagnosis.confirms(*_PROCESS_END_CAUSES) is not None
 
     @property
-    def stopped_by(self) -> Finding | None:
+    def stopped_by(self) -> FoundCause | None:
         """The highest-ranking finding that keeps items from moving now; None if there is none."""
         return self.diagnosis.confirms(*STOPPING_CAUSES)
 
     def confirms(
         self, *causes: Cause, unless: Cause | frozenset[Cause] | None = None, node: str = ""
-    ) -> Finding | None:
+    ) -> FoundCause | None:
         """Return the first finding that is going on and has one of `causes`; None if there is none.
 
         The result is also None if that finding may only be an effect: a cause that stops the work, or one in
@@ -76,7 +76,7 @@ class Examination:
             return None
         return finding
 
-    def refer(self, runbook: str) -> Change:
+    def refer(self, runbook: str) -> ProposedCommands:
         """Propose no command. Print the cause that was found instead, and what the reader of `runbook` should do."""
         diagnosis = self.diagnosis
         if diagnosis.cause is Cause.HEALTHY:

@@ -16,10 +16,10 @@ import shlex
 from contextlib import suppress
 from textwrap import indent
 
-from streamweave_lab.runbooks.incident import Change, Incident
+from streamweave_lab.runbooks.incident import Incident, ProposedCommands
 from streamweave_lab.runbooks.waiting import WAIT_SECONDS
 from streamweave_lab.showing import printable
-from streamweave_lab.status.advice import Advice, Effect, Trial, advice_in
+from streamweave_lab.status.advice import Advice, AdviceTrial, Effect, advice_in
 from streamweave_lab.status.advice.offer import Cause, command_line, is_in_force
 from streamweave_lab.status.document import Status
 
@@ -34,10 +34,10 @@ class Cure:
     def __init__(self, incident: Incident, runbook: str) -> None:
         self._incident = incident
         self._why = ("--why", f"runbook: {runbook}")
-        self._proposal: tuple[Change, Trial] | None = None
+        self._proposal: tuple[ProposedCommands, AdviceTrial] | None = None
         self._version_before = 0
 
-    async def propose(self, cause: Cause) -> Change:
+    async def propose(self, cause: Cause) -> ProposedCommands:
         """Wait for the run's advice for this cause, and propose it with its price. Without any, propose nothing."""
         self._proposal = None
         status = await self._status_with_offer(cause)
@@ -48,11 +48,11 @@ class Cure:
         why = printable(f"{advice.diagnosis}\nAdvice: {advice.sentence}{warning}")
         change = self._incident.propose(why, command_line(advice, *self._why))
         change.may_be_rolled_back = True
-        self._proposal = change, Trial(advice, status)
+        self._proposal = change, AdviceTrial(advice, status)
         self._version_before = _version(status)
         return change
 
-    async def review(self) -> Change:
+    async def review(self) -> ProposedCommands:
         """Measure the applied change for up to three minutes. Propose to undo it, or say how to keep it."""
         if self._proposal is not None and self._proposal[0].rolled_back:
             return self._incident.propose("The change made it worse, and was taken back. Choose another remedy.")
@@ -81,7 +81,7 @@ class Cure:
                 return await self._incident.until("it has advice", lambda now: _offers(now, cause), _OFFER_SECONDS)
         return None
 
-    async def _measure(self, trial: Trial) -> Effect:
+    async def _measure(self, trial: AdviceTrial) -> Effect:
         print(f"Measuring for up to {WAIT_SECONDS:g} s.")
         with suppress(TimeoutError):
             await self._incident.until("the effect is known", lambda status: trial.observe(status).is_final)

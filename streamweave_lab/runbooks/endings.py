@@ -66,7 +66,7 @@ _PRINTED_REFUSAL = "printed"
 
 
 @dataclass(frozen=True)
-class Ending:
+class ProcessEnding:
     """How a process ended, with the message of the event that says so. A notebook's cell shows both."""
 
     kind: Kind
@@ -89,7 +89,9 @@ async def record_in(store: str, graph: str = "") -> OpenedRecord | None:
     return None
 
 
-def last_ending(log: str, *, has_ended: bool | None = None, record: OpenedRecord | Record | None = None) -> Ending:
+def last_ending(
+    log: str, *, has_ended: bool | None = None, record: OpenedRecord | Record | None = None
+) -> ProcessEnding:
     """Return the newest end of a process in `log` and `record`. The log may have any profile, and text before a line.
 
     `has_ended` says whether the last process is gone; None if that is not known. If it is gone, its silence counts as a
@@ -101,8 +103,8 @@ def last_ending(log: str, *, has_ended: bool | None = None, record: OpenedRecord
         is_alive = has_ended is False or (record is not None and record.ends[-1].how == "running")
         ends = ends[:-1]  # the last process has no end to report
         if ends and kind_of(ends[-1]) == "planned" and not is_alive:
-            return Ending("unknown", "A later process has started, and it may still run.")
-    return Ending(kind_of(ends[-1]), f"the run {ends[-1]}") if ends else Ending("unknown")
+            return ProcessEnding("unknown", "A later process has started, and it may still run.")
+    return ProcessEnding(kind_of(ends[-1]), f"the run {ends[-1]}") if ends else ProcessEnding("unknown")
 
 
 def kind_of(end: RunEnd) -> Kind:
@@ -140,7 +142,7 @@ def _is_record_current(recorded: RunEnd, logged: RunEnd) -> bool:
 # --- The log ---
 
 
-class _Line(NamedTuple):
+class _LoggedEvent(NamedTuple):
     """One event in the log."""
 
     event: str
@@ -167,7 +169,7 @@ def _logged_ends(log: str, has_ended: bool) -> list[RunEnd]:
     return [as_killed(end) for end in ends[:-1]] + ends[-1:]
 
 
-def _is_next_process(last: RunEnd, line: _Line) -> bool:
+def _is_next_process(last: RunEnd, line: _LoggedEvent) -> bool:
     """Return whether a line comes from a new process, and not from the one that `last` describes so far."""
     if line.event == "run.started":  # it belongs to the last process only if that was starting
         return last.how != "running" or last.state != "starting"
@@ -180,7 +182,7 @@ def _is_next_process(last: RunEnd, line: _Line) -> bool:
     return line.event == "run.starting"
 
 
-def _with_event(end: RunEnd, line: _Line) -> RunEnd:
+def _with_event(end: RunEnd, line: _LoggedEvent) -> RunEnd:
     """Return what is known of a process after one more of its events."""
     if line.event == _PRINTED_REFUSAL:
         # The printed line is a refusal only if the process has logged no event before it.
@@ -202,12 +204,12 @@ def _with_event(end: RunEnd, line: _Line) -> RunEnd:
     )
 
 
-def events_in_log(log: str) -> Iterator[_Line]:
+def events_in_log(log: str) -> Iterator[_LoggedEvent]:
     """Yield the events in a log. The alternative keys are those of the different profiles."""
     at = None  # a plain line has no time, and gets that of the event before it
     for line in log.splitlines():
         if "{" not in line and (printed := printed_refusal(line)):
-            yield _Line(_PRINTED_REFUSAL, printed, at, cause=None, node=None, code=printed_code(printed))
+            yield _LoggedEvent(_PRINTED_REFUSAL, printed, at, cause=None, node=None, code=printed_code(printed))
         try:
             entry = json.loads(line[line.index("{") :])
         except (ValueError, RecursionError):  # a line of systemd, or one that the graph has printed
@@ -216,7 +218,7 @@ def events_in_log(log: str) -> Iterator[_Line]:
             message = str(entry.get("message") or entry.get("Body") or "")
             at = _time_of(entry)
             code = _field(entry, "code") or event_code(str(event), message)
-            yield _Line(str(event), message, at, _field(entry, "cause"), _field(entry, "node_id"), code)
+            yield _LoggedEvent(str(event), message, at, _field(entry, "cause"), _field(entry, "node_id"), code)
 
 
 def _field(entry: dict[str, Any], name: str) -> str | None:

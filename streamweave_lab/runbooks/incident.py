@@ -147,9 +147,9 @@ class Incident:
             self._console_run.detach()
             self._console_run = None
 
-    def propose(self, why: str, *commands: str) -> Change:
+    def propose(self, why: str, *commands: str) -> ProposedCommands:
         """Print the shell commands that would be run, and why. Without commands, `why` is advice to the reader."""
-        change = Change(self, tuple(filter(None, commands)))
+        change = ProposedCommands(self, tuple(filter(None, commands)))
         print(masked(why))
         if change.commands:
             self.has_open_changes = True
@@ -186,7 +186,7 @@ class Incident:
             return Output(code, file.read().decode(errors="replace"))
 
 
-class Change:
+class ProposedCommands:
     """Shell commands that `Incident.propose` has printed. `apply` runs them at most once."""
 
     def __init__(self, incident: Incident, commands: tuple[str, ...]) -> None:

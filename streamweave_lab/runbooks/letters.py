@@ -5,10 +5,10 @@ from __future__ import annotations
 import shlex
 
 from streamweave_lab.engine.repair.choice import letter_counts
-from streamweave_lab.runbooks.incident import Change, Incident
+from streamweave_lab.runbooks.incident import Incident, ProposedCommands
 
 
-async def propose_reprocessing(incident: Incident, why: str) -> Change:
+async def propose_reprocessing(incident: Incident, why: str) -> ProposedCommands:
     """Propose to reprocess all dead letters. `why` is for the service's History."""
     status = await incident.status()
     waiting = {name: count for name, count in letter_counts(status).items() if count} if status else {}

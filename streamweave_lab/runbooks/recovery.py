@@ -15,7 +15,7 @@ from typing import Literal
 
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.runbooks.endings import events_in_log, last_ending
-from streamweave_lab.runbooks.incident import Change, Incident, Output
+from streamweave_lab.runbooks.incident import Incident, Output, ProposedCommands
 from streamweave_lab.runbooks.questions import obstacle
 from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.outages import problem_code
@@ -23,7 +23,7 @@ from streamweave_lab.status.document import Status
 from streamweave_lab.status.older import is_not_writable, lacks_space  # noqa: F401 - for copies of older runbooks
 
 
-def propose_steps(incident: Incident, why: str, **commands: str) -> Change:
+def propose_steps(incident: Incident, why: str, **commands: str) -> ProposedCommands:
     """Propose several shell commands, each passed under the name of the notebook's parameter that holds it.
 
     If one is empty, none is proposed, because half a repair can do harm. The reader is told which to fill in.

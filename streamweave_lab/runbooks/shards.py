@@ -149,7 +149,7 @@ def for_worker(command: str, worker: str) -> str:
     return command.replace("{host}", match[1]).replace("{pid}", match[2])
 
 
-class Committing:
+class KeepsCommitting:
     """A condition for `Incident.until`: the run is ready, and each shard has kept committing for over `seconds`.
 
     It compares each Status with earlier ones, because a shard still counts as running just after its worker's death. A
@@ -203,3 +203,7 @@ async def still_commit(incident: Incident, store: str, graph: str = "") -> bool:
         return await stored(incident, store, graph) != before
 
     return await has_changed() or await has_changed()  # two halves, to answer sooner if a shard writes
+
+
+Committing = KeepsCommitting
+"""An older name, which copies of the notebooks use."""

@@ -181,7 +181,7 @@ FIRST_NAMES: Final = {
     "http.mounted:Endpoints": "streamweave_lab.http.server.mounted:Endpoints",
     "jupyter.charts.chart:Chart": "streamweave_lab.jupyter.charts.chart:Chart",
     "jupyter.opened_record:OpenedRecord": "streamweave_lab.jupyter.opened_record:OpenedRecord",
-    "jupyter.sink_table:Table": "streamweave_lab.jupyter.tables.table:Table",
+    "jupyter.sink_table:Table": "streamweave_lab.jupyter.tables.table:NodeTable",
     "jupyter.trace.widget:TracePicture": "streamweave_lab.jupyter.trace.widget:TracePicture",
     "operators.asynchronous:MapAsync": "streamweave_lab.operators.map:MapAsync",
     "operators.batches:Batches": "streamweave_lab.operators.clocked.batches:Batches",
@@ -362,7 +362,7 @@ FIRST_NAMES: Final = {
     "testing.stores:check_store": "streamweave_lab.testing.store_checks:check_store",
     "testing.strategies:Sketch": "streamweave_lab.testing.strategies:Sketch",
     "testing.vertices:Grain": "streamweave_lab.testing.random_nodes:Grain",
-    "testing.vertices:Lead": "streamweave_lab.testing.random_nodes:Lead",
+    "testing.vertices:Lead": "streamweave_lab.testing.random_nodes:VertexEdge",
     "testing.vertices:Vertex": "streamweave_lab.testing.random_nodes:Vertex",
 }
 """The first name, without the package, and today's name. When code moves, change the values and never the keys.
@@ -371,8 +371,10 @@ Classes in `errors` and `examples` are not listed, because these modules are pub
 """
 
 _LATER_NAMES: Final = {
+    "jupyter.tables.table:Table": "streamweave_lab.jupyter.tables.table:NodeTable",
     "operators.reduce:Ranking": "streamweave_lab.operators.top_k:Ranking",
     "operators.reduce:TopK": "streamweave_lab.operators.top_k:TopK",
+    "testing.random_nodes:Lead": "streamweave_lab.testing.random_nodes:VertexEdge",
 }
 """Names that classes had in between, in a module that still exists. They are read, and never written."""
 

@@ -2,7 +2,7 @@
 
 A checkpoint is the saved state of all nodes, from which a run can resume. Some actions are safe only after it has been
 stored, such as acknowledging messages to a broker. The run calls `committed` for those. When the run starts, it gives
-each such node a `Link`, through which the package's own connectors talk back to it.
+each such node a `CommitLink`, through which the package's own connectors talk back to it.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from streamweave_lab.state.outages import Outage, may_pass
 
 
-class Start(NamedTuple):
+class ShardedStart(NamedTuple):
     """One start of a graph on shards. By its `name`, which no other start has, the shards know each other's work."""
 
     name: str
@@ -23,7 +23,7 @@ class Start(NamedTuple):
 
 
 @dataclass
-class Link:
+class CommitLink:
     """The services of a run for one committing node. `ask` and `wake` work from any thread."""
 
     ask: Callable[[], None]
@@ -44,7 +44,7 @@ class Link:
     """
     is_temporary: bool = False
     """Whether the store is deleted when the run ends. A run on worker processes makes such a store if it has none."""
-    start: Start | None = None
+    start: ShardedStart | None = None
     """None on one event loop."""
     loop_goes_on: Callable[[], bool] = lambda: False
     """Whether the caller is on an event loop that can wait for a thread. At the end of a program it is not."""
@@ -66,7 +66,7 @@ class Committing:
     calls `committed` too, but saves nothing.
     """
 
-    _link: Link | None = None
+    _link: CommitLink | None = None
     """Set by the run; None outside a run."""
 
     def committed(self, state: Any) -> None:

@@ -15,7 +15,7 @@ from typing import Any
 from streamweave_lab.errors import StateError
 from streamweave_lab.installation import VERSION, upgrade_advice
 from streamweave_lab.state.pieces import Pieces
-from streamweave_lab.state.spool import Span
+from streamweave_lab.state.spool import SpoolSpan
 from streamweave_lab.state.store import FORMAT_VERSION, Checkpoint, EncodedState, Info, NewerFormatError, stored_state
 
 Manifest = dict[str, Any]
@@ -116,7 +116,7 @@ def find_damage(manifest: Manifest, data: Mapping[str, bytes | None]) -> tuple[s
 
 
 def to_checkpoint(
-    manifest: Manifest, data: Mapping[str, bytes | Span | None], problems: tuple[str, ...], *, what: str
+    manifest: Manifest, data: Mapping[str, bytes | SpoolSpan | None], problems: tuple[str, ...], *, what: str
 ) -> Checkpoint:
     """Make the checkpoint from its manifest and the state of its nodes. Raises: StateError if there are `problems`."""
     if problems:

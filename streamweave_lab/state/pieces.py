@@ -18,7 +18,7 @@ from hashlib import sha256
 from uuid import uuid4
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.spool import Span
+from streamweave_lab.state.spool import SpoolSpan
 
 PIECE_BYTES = 4_000_000
 """About the largest size of a piece."""
@@ -41,10 +41,10 @@ class Pieces:
     """The bytes of all these pieces."""
     sha256: str = ""
     """The running checksum of all these pieces, as `chained` computes it."""
-    new: tuple[bytes | memoryview | Span, ...] = field(default=(), repr=False)
+    new: tuple[bytes | memoryview | SpoolSpan, ...] = field(default=(), repr=False)
     """The last pieces, which are still to be written. A write that seemed to fail may have stored some of them."""
 
-    def followed_by(self, pieces: Iterable[bytes | memoryview | Span]) -> Pieces:
+    def followed_by(self, pieces: Iterable[bytes | memoryview | SpoolSpan]) -> Pieces:
         """Return the log with further pieces, which are new."""
         added = tuple(pieces)
         digest = self.sha256
@@ -61,16 +61,16 @@ def chained(digest: str, piece: bytes | memoryview) -> str:
     return hasher.hexdigest()
 
 
-def pieces_of(data: Span) -> Iterator[Span]:
+def pieces_of(data: SpoolSpan) -> Iterator[SpoolSpan]:
     """Cut spooled bytes into pieces. A store makes several copies of a piece, so each is a small share of all."""
     size = min(PIECE_BYTES, max(PIECE_BYTES // 4, len(data) // 50))
     return (data[start : start + size] for start in range(0, len(data), size))
 
 
-def cut_up(data: bytes | Span) -> Pieces:
+def cut_up(data: bytes | SpoolSpan) -> Pieces:
     """Return bytes as a log that no later checkpoint continues. Nothing is copied."""
     log = Pieces(_UNSHARED_PREFIX + uuid4().hex)
-    if isinstance(data, Span):
+    if isinstance(data, SpoolSpan):
         return log.followed_by(pieces_of(data))
     return log.followed_by(memoryview(data)[start : start + PIECE_BYTES] for start in range(0, len(data), PIECE_BYTES))
 

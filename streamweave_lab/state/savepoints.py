@@ -26,7 +26,7 @@ from streamweave_lab.showing import show
 from streamweave_lab.state.codec import deltas
 from streamweave_lab.state.find_store import StoreOrPlace, as_store
 from streamweave_lab.state.pieces import cut_up, takes_pieces
-from streamweave_lab.state.spool import Span
+from streamweave_lab.state.spool import SpoolSpan
 from streamweave_lab.state.store import Checkpoint, EncodedState, Info, Reason, Store
 from streamweave_lab.state.stores.database import Database, TransactionalStore
 from streamweave_lab.state.stores.folder import FolderStore
@@ -155,7 +155,7 @@ def _copy(store: Store, checkpoint: Checkpoint, stored_as: str) -> Checkpoint:
     """Return a checkpoint to be written under another graph name. The store will give it a new id."""
     nodes = dict(checkpoint.nodes)
     for node, state in checkpoint.nodes.items():
-        if isinstance(state._content, Span) and takes_pieces(store):  # so only one piece at a time is in memory
+        if isinstance(state._content, SpoolSpan) and takes_pieces(store):  # so only one piece at a time is in memory
             nodes[node] = EncodedState(state.version, state.encoding, b"", cut_up(state._content))
     return replace(checkpoint, graph=stored_as, id=0, nodes=nodes, passed_over=())
 

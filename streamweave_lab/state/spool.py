@@ -1,6 +1,6 @@
 """Buffer encoded state in a temporary file instead of memory, while a store writes or reads it.
 
-A `Spool` is a sequence of bytes that only grows, and a `Span` stands for a part of it. The file has no name, and
+A `Spool` is a sequence of bytes that only grows, and a `SpoolSpan` stands for a part of it. The file has no name, and
 disappears with the last of them, or with the process. Few bytes need no file. Nothing depends on it either: without a
 writable folder or enough room, the bytes stay in memory.
 """
@@ -87,7 +87,7 @@ class Spool:
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class SpoolSpan:
     """A part of a spool. Like a memoryview, it has a length and slices, and `bytes(span)` reads it."""
 
     spool: Spool
@@ -97,9 +97,9 @@ class Span:
     def __len__(self) -> int:
         return self.end - self.start
 
-    def __getitem__(self, part: slice) -> Span:
+    def __getitem__(self, part: slice) -> SpoolSpan:
         start, end, _ = part.indices(len(self))
-        return Span(self.spool, self.start + start, self.start + end)
+        return SpoolSpan(self.spool, self.start + start, self.start + end)
 
     def __bytes__(self) -> bytes:
         return self.spool.read(self.start, self.end)

@@ -18,7 +18,7 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.state.codec import deltas
 from streamweave_lab.state.codec.codec import decode, decode_pickled, encode, encode_pickled
 from streamweave_lab.state.pieces import Pieces, is_shared
-from streamweave_lab.state.spool import Span
+from streamweave_lab.state.spool import SpoolSpan
 
 FORMAT_VERSION = 1
 """The version of the layout in which checkpoints are written, and the newest that can be read."""
@@ -57,7 +57,7 @@ class EncodedState:
         raise StateError(f"this state has an unknown encoding: {self.encoding!r}")
 
     @property
-    def _content(self) -> bytes | Span:
+    def _content(self) -> bytes | SpoolSpan:
         """The `data`, without bringing it into memory."""
         return self.data
 
@@ -70,14 +70,14 @@ class EncodedState:
 class _SpooledState(EncodedState):
     """A large state that a store has read. It is in a temporary file, from which each use of `data` reads it."""
 
-    _content: bytes | Span = b""
+    _content: bytes | SpoolSpan = b""
 
     @property
     def data(self) -> bytes:
         return bytes(self._content)
 
     @data.setter
-    def data(self, content: bytes | Span) -> None:
+    def data(self, content: bytes | SpoolSpan) -> None:
         vars(self)["_content"] = content
 
     def _fields(self) -> tuple[Any, ...]:
@@ -93,9 +93,9 @@ class _SpooledState(EncodedState):
         return EncodedState, self._fields()
 
 
-def stored_state(version: int, encoding: str, content: bytes | Span) -> EncodedState:
+def stored_state(version: int, encoding: str, content: bytes | SpoolSpan) -> EncodedState:
     """Return a state that a store has read."""
-    kind = _SpooledState if isinstance(content, Span) else EncodedState
+    kind = _SpooledState if isinstance(content, SpoolSpan) else EncodedState
     return kind(version, encoding, cast("bytes", content))
 
 

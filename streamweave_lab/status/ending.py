@@ -18,7 +18,7 @@ from streamweave_lab.showing import duration
 from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.losses import advice_of, by_the_end, losses_text
 from streamweave_lab.status.run_end import RunEnd
-from streamweave_lab.tracebacks.own_line import Owner, frames_in, owner_of
+from streamweave_lab.tracebacks.own_line import CodeOwner, frames_in, owner_of
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EventStatus, Status
@@ -177,7 +177,7 @@ def ended_text(status: Status) -> str:
 def _raised_at(status: Status) -> str:
     """Return a clause that names the last line of the user's own code before the error; "" if there is none."""
     for file, line, function in reversed(failed_at(status)):
-        if owner_of(file) is not Owner.PACKAGE:
+        if owner_of(file) is not CodeOwner.PACKAGE:
             return f"; raised in {file}, line {line}, in {function}"
     return ""
 
@@ -189,7 +189,7 @@ Tone = Literal["ok", "ended", "paused", "short", "failed"]
 
 
 @dataclass(frozen=True)
-class Ending:
+class ShownEnding:
     """How the console shows the end of a run."""
 
     word: str
@@ -203,7 +203,7 @@ class Ending:
     """If it was `cut`: the sources that had finished before."""
 
 
-def ending(status: Status) -> Ending | None:
+def ending(status: Status) -> ShownEnding | None:
     """Return how the console shows the end of a run; None if the run has not ended."""
     how = how_ended(status)
     if how is None:
@@ -220,7 +220,7 @@ def ending(status: Status) -> Ending | None:
         finished = tuple(event.node for event in status.events if event.event == "source.ended" and event.node)
     if losses and tone in ("ok", "ended"):
         tone = "short"
-    return Ending(word, tone, sentence, cut, finished)
+    return ShownEnding(word, tone, sentence, cut, finished)
 
 
 def _console_words(status: Status, how: End) -> tuple[str, Tone, str]:

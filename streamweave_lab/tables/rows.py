@@ -5,7 +5,7 @@ key), `Count` (one number), and any node that keeps state by key (`shows_state_v
 thread, so nothing here changes a node or locks it. The sinks are read through the `contents` of their facts,
 which may still be None while the run starts.
 
-A node's `Origin` has the rules for showing its items: `redact`, the user's function that hides private data
+A node's `NodeOrigin` has the rules for showing its items: `redact`, the user's function that hides private data
 (`show_item` if there is none), and `secrets.hide`, which masks configured secrets in a text. If `origin.remote` is set,
 the node is in another process, which is asked over HTTP.
 """
@@ -30,7 +30,7 @@ from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.slices import slices_of
 from streamweave_lab.operators.contents.state_views import StateView, count_rows, rows_of
 from streamweave_lab.operators.values.dataframes import shows_state_views
-from streamweave_lab.operators.values.tabular import ROWS, Origin
+from streamweave_lab.operators.values.tabular import ROWS, NodeOrigin
 from streamweave_lab.showing import show
 from streamweave_lab.tables.cells import (
     MOST_COLUMNS,
@@ -75,7 +75,7 @@ class Column(TypedDict):
     numbers: bool
 
 
-class Row(TypedDict):
+class TableRow(TypedDict):
     """One row. Its `id` stays the same when its values or its place change."""
 
     id: str
@@ -92,7 +92,7 @@ class Page(TypedDict):
     """The rows that are shown at one time, ready for JSON."""
 
     columns: list[Column]
-    rows: list[Row]
+    rows: list[TableRow]
     total: int
     note: str
 
@@ -106,7 +106,7 @@ _ITEM = 2
 """The index of the item in an Entry."""
 
 
-def read_page(node: Any, origin: Origin, query: Query) -> Page:
+def read_page(node: Any, origin: NodeOrigin, query: Query) -> Page:
     """Return the rows that `query` asks for. Only sorting looks at all items, and it keeps only the best of them."""
     if origin.remote is not None:
         page = convert(origin.remote.ask("/table", asdict(query)), Page)
@@ -127,7 +127,7 @@ def read_page(node: Any, origin: Origin, query: Query) -> Page:
     bars = _bars([None if query.bars is None else record.get(query.bars) for record in records])
     backwards = query.sort is None and query.descending
     rows = [
-        Row(
+        TableRow(
             id=identity,
             place=total - query.start - index if backwards else query.start + index + 1,
             cells=[column[index].text for column in cell_columns],
@@ -151,7 +151,7 @@ def _has_key_among_fields(node: Any) -> bool:
     return facts.keeps == "latest" and bool(facts.changes or changes_into(node)) and not facts.functions
 
 
-def _sorted_entries(node: Any, origin: Origin, query: Query, column: str) -> list[Entry]:
+def _sorted_entries(node: Any, origin: NodeOrigin, query: Query, column: str) -> list[Entry]:
     """Return the entries of the page when all rows are sorted by `column`."""
     entries, end = entries_of(node), query.start + query.rows
     first_n = nlargest if query.descending else nsmallest
@@ -165,7 +165,7 @@ def _sorted_entries(node: Any, origin: Origin, query: Query, column: str) -> lis
     return best[query.start :]
 
 
-def misfit(node: Any, origin: Origin, query: Query) -> str:
+def misfit(node: Any, origin: NodeOrigin, query: Query) -> str:
     """Return why `sort` or `bars` names no suitable column in the first and last rows, or "" if both are fine."""
     if query.sort is None and query.bars is None:
         return ""
@@ -248,7 +248,7 @@ def _ranked_entries(key: Any, scores: tuple[Any, ...], items: tuple[Any, ...]) -
     return [((key, score), key, item, None if key is None else rank) for rank, (score, item) in pairs]
 
 
-def reader_of(node: Any, origin: Origin) -> Callable[[Entry], Values]:
+def reader_of(node: Any, origin: NodeOrigin) -> Callable[[Entry], Values]:
     """Return the function that gives the values of a row, as far as the graph's `redact` allows."""
     if facts_of(node).keeps == "count":
         return lambda entry: {"count": entry[_ITEM]}
@@ -285,21 +285,21 @@ def _are_numbers(column: list[Any]) -> bool:
     return bool(present) and all(map(is_number, present))
 
 
-class _Cell(NamedTuple):
+class _TableCell(NamedTuple):
     text: str
     exact: str | None = None
     """The number with all its digits, if `text` has it rounded."""
 
 
-def _format_cells(column: list[Any], hide: Callable[[str], str]) -> list[_Cell]:
-    cells: list[_Cell] = []
+def _format_cells(column: list[Any], hide: Callable[[str], str]) -> list[_TableCell]:
+    cells: list[_TableCell] = []
     for value, short in zip(column, rounded(column), strict=True):
         text = text_of(value, hide)
         # The last test finds a number that is a secret: it was masked, and must not be shown rounded either.
         if short is None or short == text or text != text_of(value, hide=str):
-            cells.append(_Cell(text))
+            cells.append(_TableCell(text))
         else:
-            cells.append(_Cell(short, exact=text))
+            cells.append(_TableCell(short, exact=text))
     return cells
 
 

@@ -4,9 +4,9 @@ A destination is the user's class that writes rows to an outside system. Its sin
 checkpoint. Once the checkpoint is committed, the sink calls the destination's `write`. After a crash, a new process
 restores the checkpoint and may repeat that write. A stale writer is a process that was thought dead, but goes on.
 
-All this is simulated in one process. `_Process` is one life of the sink, `_Trial` is a sequence of commits by such
-processes, and `_Check` runs one trial for each scenario and compares the stored rows. The scenarios are the functions
-at the end. To interrupt a `write` at any line, they use `sys.settrace`.
+All this is simulated in one process. `_Process` is one life of the sink, `_DestinationTrial` is a sequence of commits
+by such processes, and `_DestinationCheck` runs one trial for each scenario and compares the stored rows. The scenarios
+are the functions at the end. To interrupt a `write` at any line, they use `sys.settrace`.
 """
 
 from __future__ import annotations
@@ -72,14 +72,14 @@ def check_destination(
     if len(items) < _BATCHES:
         raise ValueError(f"check_destination needs at least {_BATCHES} items, not {len(items)}")
     with TemporaryDirectory(prefix="streamweave-", ignore_cleanup_errors=True) as folder:
-        _Check(make, items, read, Path(folder)).run_all()
+        _DestinationCheck(make, items, read, Path(folder)).run_all()
 
 
 class _CrashError(BaseException):
     """Ends a `write` where it is. The destination's `except Exception` does not catch it."""
 
 
-class _Line(NamedTuple):
+class _CodeLine(NamedTuple):
     """A line of the destination's code. `visit` is 1 when it runs for the first time, 2 for the second, and so on."""
 
     file: str
@@ -87,7 +87,7 @@ class _Line(NamedTuple):
     visit: int
 
 
-class _Sink(DestinationSink):
+class _DestinationHolder(DestinationSink):
     """The sink for a bare Destination."""
 
     def __init__(self, destination: Destination) -> None:
@@ -100,7 +100,7 @@ class _Sink(DestinationSink):
 
 def as_sink(made: Destination | DestinationSink) -> DestinationSink:
     """Return a sink, also for a bare Destination."""
-    return made if isinstance(made, DestinationSink) else _Sink(made)
+    return made if isinstance(made, DestinationSink) else _DestinationHolder(made)
 
 
 class _Process(Drive):
@@ -141,7 +141,7 @@ class _Process(Drive):
         self.node.woken(self.node.clock.now())  # now it reports the rows that the write has refused
 
     @contextmanager
-    def tracing(self, at_line: Callable[[_Line], None]) -> Iterator[None]:
+    def tracing(self, at_line: Callable[[_CodeLine], None]) -> Iterator[None]:
         """Call `at_line` before each line in the files that define the destination."""
         classes = type(self.node._driver._destination).__mro__  # the sink's driver holds the destination in use
         members = (member for cls in classes for member in vars(cls).values())
@@ -158,7 +158,7 @@ class _Process(Drive):
                     last_line_by_frame[id(frame)] = frame.f_lineno
                     place = (frame.f_code.co_filename, frame.f_lineno)
                     visits[place] += 1
-                    at_line(_Line(*place, visits[place]))
+                    at_line(_CodeLine(*place, visits[place]))
             return trace if frame.f_code.co_filename in files else None
 
         before = sys.gettrace()
@@ -169,7 +169,7 @@ class _Process(Drive):
             sys.settrace(before)
 
 
-class _Trial:
+class _DestinationTrial:
     """The checkpoints of one trial, and the process that takes them."""
 
     def __init__(self, make: Callable[[], Destination | DestinationSink], commits: list[_Commit]) -> None:
@@ -218,7 +218,7 @@ class _Trial:
         self.resume(rewrites=rewrites)
 
 
-class _Check:
+class _DestinationCheck:
     """Runs all trials, each in a new folder."""
 
     def __init__(
@@ -240,15 +240,15 @@ class _Check:
 
     def run_all(self) -> None:
         """Run the trial without faults, with all items in one commit, and then compare each scenario with it."""
-        self._expected = self._outcome(_Trial.commit_until, [self._items, [], None])
+        self._expected = self._outcome(_DestinationTrial.commit_until, [self._items, [], None])
         rows, refused = self._expected
         if not 0 < rows.total() <= len(self._items) - refused:
             raise AssertionError(
                 f"read() returns {how_many(rows.total(), 'row')} after one write of {len(self._items)} items, of which "
                 f"{refused} were refused"
             )
-        self._try(f"in {_BATCHES} commits instead of one", _Trial.commit_until)
-        self._try("when commits are repeated", partial(_Trial.commit_until, repeats=True))
+        self._try(f"in {_BATCHES} commits instead of one", _DestinationTrial.commit_until)
+        self._try("when commits are repeated", partial(_DestinationTrial.commit_until, repeats=True))
         for number in range(len(self._commits)):
             self._try_commit(number)
         sampled_commits = (0, 2, len(self._commits) - 1)  # the first, one in the middle with items, and the last
@@ -263,19 +263,19 @@ class _Check:
                 self._try(f"{when} {where}", partial(scenario, number, line))
         self._try_second_run()
 
-    def _lines_of(self, number: int) -> list[_Line]:
+    def _lines_of(self, number: int) -> list[_CodeLine]:
         """Return where to interrupt the write of a commit."""
-        lines: list[_Line] = []
+        lines: list[_CodeLine] = []
         self._outcome(partial(_write_traced, number, lines.append), self._commits)
         return [line for line in lines if line.visit <= _MAX_VISITS]
 
     def _try_second_run(self) -> None:
         """Check that a new writer's rows are not taken for those of an earlier one. It may refuse to start."""
         first, second = self._commits[1], self._commits[_BATCHES]  # the first and the last batch of items
-        alone, _ = self._outcome(_Trial.commit_until, [second, [], None])
+        alone, _ = self._outcome(_DestinationTrial.commit_until, [second, [], None])
         folder = Path(mkdtemp(prefix="trial_", dir=self._folder))
-        self._outcome(_Trial.commit_until, [first, [], None], folder)
-        both = outcome_of(partial(self._outcome, _Trial.commit_until, [second, [], None], folder))
+        self._outcome(_DestinationTrial.commit_until, [first, [], None], folder)
+        both = outcome_of(partial(self._outcome, _DestinationTrial.commit_until, [second, [], None], folder))
         if both.exception() is not None:  # `outcome_of` returns a Future with the result or the error
             return  # the second run was refused, which is allowed
         stored, _ = both.result()
@@ -294,7 +294,7 @@ class _Check:
             self._try(f"after a crash right after the write of {commit}", partial(_crash_written, number, rewrites))
         self._try(f"when a stale writer wakes up with {commit}", partial(_hang_as_stale_writer, number, None))
 
-    def _try(self, when: str, scenario: Callable[[_Trial], None]) -> None:
+    def _try(self, when: str, scenario: Callable[[_DestinationTrial], None]) -> None:
         """Run a trial with one scenario, and compare its outcome with the expected one. `when` names it in errors."""
         try:
             rows, refused = self._outcome(scenario, self._commits)
@@ -318,11 +318,11 @@ class _Check:
             )
 
     def _outcome(
-        self, scenario: Callable[[_Trial], None], commits: list[_Commit], folder: Path | None = None
+        self, scenario: Callable[[_DestinationTrial], None], commits: list[_Commit], folder: Path | None = None
     ) -> tuple[Counter[str], int]:
         """Play a scenario, finish the remaining commits, and return the stored rows and how many items were refused."""
         folder = folder or Path(mkdtemp(prefix="trial_", dir=self._folder))
-        trial = _Trial(partial(self._make, folder), commits)
+        trial = _DestinationTrial(partial(self._make, folder), commits)
         trial.process.node._driver.check()  # as at the start of a run, the destination may refuse to begin
         try:
             scenario(trial)
@@ -332,7 +332,7 @@ class _Check:
         return Counter(map(repr, self._read(folder))), trial.refused
 
 
-def _write_traced(number: int, at_line: Callable[[_Line], None], trial: _Trial) -> None:
+def _write_traced(number: int, at_line: Callable[[_CodeLine], None], trial: _DestinationTrial) -> None:
     """Go on to commit `number` (from 0), and call `at_line` before each line of its write."""
     trial.commit_until(number)
     state = trial.save()
@@ -341,14 +341,14 @@ def _write_traced(number: int, at_line: Callable[[_Line], None], trial: _Trial) 
     trial.process.node.woken(trial.process.node.clock.now())
 
 
-def _crash_unsaved(number: int, rewrites: bool, trial: _Trial) -> None:
+def _crash_unsaved(number: int, rewrites: bool, trial: _DestinationTrial) -> None:
     """Crash after the sink has taken the items of a commit, but before the checkpoint is saved."""
     trial.commit_until(number)
     trial.process.save(trial.commits[number])
     trial.crash(rewrites=rewrites)
 
 
-def _crash_unwritten(number: int, rewrites: bool, trial: _Trial) -> None:
+def _crash_unwritten(number: int, rewrites: bool, trial: _DestinationTrial) -> None:
     """Crash after a checkpoint is saved, but before its write."""
     trial.commit_until(number)
     trial.save()
@@ -356,16 +356,16 @@ def _crash_unwritten(number: int, rewrites: bool, trial: _Trial) -> None:
     trial.crash(rewrites=rewrites or is_last)
 
 
-def _crash_written(number: int, rewrites: bool, trial: _Trial) -> None:
+def _crash_written(number: int, rewrites: bool, trial: _DestinationTrial) -> None:
     """Crash right after the write of a commit."""
     trial.commit_until(number + 1)
     trial.crash(rewrites=rewrites)
 
 
-def _crash_at(number: int, line: _Line, trial: _Trial) -> None:
+def _crash_at(number: int, line: _CodeLine, trial: _DestinationTrial) -> None:
     """Crash at one line of the write of a commit."""
 
-    def crash(at: _Line) -> None:
+    def crash(at: _CodeLine) -> None:
         if at == line:
             raise _CrashError
 
@@ -374,7 +374,7 @@ def _crash_at(number: int, line: _Line, trial: _Trial) -> None:
     trial.crash(rewrites=True)
 
 
-def _hang_as_stale_writer(number: int, line: _Line | None, trial: _Trial) -> None:
+def _hang_as_stale_writer(number: int, line: _CodeLine | None, trial: _DestinationTrial) -> None:
     """Make a process hang at a line of a write (None: before it), while its successor writes this commit and more."""
     trial.commit_until(number)
     state = trial.save()
@@ -386,7 +386,7 @@ def _hang_as_stale_writer(number: int, line: _Line | None, trial: _Trial) -> Non
         trial.commit_until(min(number + 3, len(trial.commits) - 1))  # two more commits, but not the last
         trial.process.node.closed()
 
-    def hang(at: _Line | None) -> None:
+    def hang(at: _CodeLine | None) -> None:
         if at == line and not successor:
             successor.append(in_thread(run_successor, "successor of a stale writer"))
             # Within a write, do not wait for ever: the successor may need a lock that the stale writer holds.

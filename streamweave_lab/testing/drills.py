@@ -20,7 +20,7 @@ from typing import Literal, Self, TypeVar, get_args
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.engine.core.interfaces import Timer
+from streamweave_lab.engine.core.interfaces import ScheduledCall
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.replacing.replace_run import on_loop_of
 from streamweave_lab.errors import DrillRefusedError, IllegalMoveError
@@ -48,7 +48,7 @@ class Drill:
         """Whether the drill has ended."""
         self._fault = fault
         self._title = f"drill {kind!r}" + (f" on {node}" if node else "")
-        self._timer: Timer | None = None
+        self._timer: ScheduledCall | None = None
         """Ends the drill when its time is up. None until the drill has begun."""
 
     def __repr__(self) -> str:

@@ -22,7 +22,7 @@ from streamweave_lab.errors import DrilledError, DrillRefusedError
 from streamweave_lab.graph.node import Sink
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.core.interfaces import Timer
+    from streamweave_lab.engine.core.interfaces import ScheduledCall
     from streamweave_lab.engine.core.runners.node import NodeRunner
     from streamweave_lab.engine.local_run import LocalRun
     from streamweave_lab.graph.batch import Batch
@@ -86,10 +86,10 @@ class Fault:
             self.core.mark_changed(self._runner.bit)
 
 
-class Delay(Fault):
+class DelayFault(Fault):
     """The node pauses after each batch."""
 
-    _timer: Timer | None = None
+    _timer: ScheduledCall | None = None
     """Ends the present pause; None outside a pause."""
 
     def describe(self) -> str:
@@ -127,7 +127,7 @@ class Delay(Fault):
         self.core.mark_changed(self.runner.bit)
 
 
-class SlowSink(Delay):
+class SlowSink(DelayFault):
     """The sink needs time for each item."""
 
     def __init__(self, run: LocalRun, runner: NodeRunner | None, seconds: float, items: int) -> None:
@@ -257,7 +257,7 @@ class BlockedLoop(Fault):
 
 
 FAULTS: dict[str, type[Fault]] = {
-    "delay": Delay,
+    "delay": DelayFault,
     "slow sink": SlowSink,
     "failing item": FailingItem,
     "crash": Crash,

@@ -1,6 +1,6 @@
 """Run a graph whose nodes take turns in random order, because results must not depend on the order.
 
-In a turn, one node processes one batch. Usually the event loop's `Scheduler` gives many turns at once, in a fixed
+In a turn, one node processes one batch. Usually the event loop's `LoopScheduler` gives many turns at once, in a fixed
 order. `run_interleaved` installs an `Interleaver` instead, which gives one random turn in each iteration of the loop.
 Time is virtual, so the same seed gives the same run.
 
@@ -18,7 +18,7 @@ from typing import Any
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.event_loop import HURRIED, RUNNING, HostedRun, Scheduler, install_scheduler
+from streamweave_lab.engine.event_loop import HURRIED, RUNNING, HostedRun, LoopScheduler, install_scheduler
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.starting.calling_thread import running_loop_set_aside
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
@@ -40,7 +40,7 @@ class TickingClock(VirtualClock):
         return self._now
 
 
-class Interleaver(Scheduler):
+class Interleaver(LoopScheduler):
     """Gives one turn at a time. `dice` chooses the node and the size of its batch. `runs` has the Core of each run.
 
     After an error in a turn or in `after_turn`, it gives no more turns, and `error` holds it.
@@ -74,7 +74,7 @@ class Interleaver(Scheduler):
         self._wake_waiting()
 
     def _turn(self) -> None:
-        """Give one turn to a random run. This overrides the callback that the Scheduler has the event loop call."""
+        """Give one turn to a random run. This overrides the callback that the LoopScheduler has the event loop call."""
         self.occupied = HURRIED
         # `facts` are events that a core has yet to report, which needs a turn too.
         ready = [core for core in self.runs if core.facts or (core.runnable and not core.paused)]

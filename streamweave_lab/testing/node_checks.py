@@ -74,7 +74,7 @@ def check_logic(
     lag = seconds_if_duration("check_logic", "lag", lag)
     if config is None and (problems := tuple(problems_with(node, defaults_of(settings_of(node))))):
         raise ConfigError(node.name, problems)  # else the node would refuse every item, and so pass all checks
-    check = _Check(throwaway_copy(node), _rows(items, times, ports), config, lag, in_order)
+    check = _NodeCheck(throwaway_copy(node), _rows(items, times, ports), config, lag, in_order)
     with watching_trial([node]):
         check.check_items_unchanged()
         reference = check.run_uninterrupted(cuts=[])
@@ -98,7 +98,7 @@ class _Row(NamedTuple):
     port: str
 
 
-class _Entry(NamedTuple):
+class _PortEntry(NamedTuple):
     """A batch for a port; or a watermark, if `port` is None."""
 
     port: str | None
@@ -131,7 +131,7 @@ class _Played(NamedTuple):
     outcome: _Outcome
 
 
-class _Check:
+class _NodeCheck:
     """The passes over one node's input, and the comparisons between them."""
 
     def __init__(self, node: Node, rows: list[_Row], config: Config | None, lag: float, in_order: bool) -> None:
@@ -223,7 +223,7 @@ class _Check:
     def _new_drive(self) -> Drive:
         return Drive(self.node, self.config).sleep(0.0)
 
-    def _play(self, drive: Drive, script: Iterable[_Entry], items_fed: int = 0) -> None:
+    def _play(self, drive: Drive, script: Iterable[_PortEntry], items_fed: int = 0) -> None:
         """Feed a script to the node. `items_fed` is how many items it has had before."""
         for entry in script:
             if entry.port is None:
@@ -243,7 +243,7 @@ class _Check:
         drive.advance(max((row.time for row in self.rows), default=-inf))
         drive.finish()
 
-    def _script(self, cuts: list[int]) -> Iterator[_Entry]:
+    def _script(self, cuts: list[int]) -> Iterator[_PortEntry]:
         """Yield batches and watermarks as a source would send them, with a cut after each place in `cuts`."""
         timed = bool(self.rows) and self.rows[0].time > -inf
         granularity = self.node.window_granularity
@@ -258,9 +258,9 @@ class _Check:
                     for port, group in groupby(entry.items, attrgetter("port")):
                         rows: list[_Row] = [*group]
                         times = [row.time for row in rows] if timed else None
-                        yield _Entry(port, [row.item for row in rows], times, watermark=-inf)
+                        yield _PortEntry(port, [row.item for row in rows], times, watermark=-inf)
                 elif entry.time is not None:
-                    yield _Entry(port=None, items=[], times=None, watermark=entry.time)
+                    yield _PortEntry(port=None, items=[], times=None, watermark=entry.time)
 
     def _check_only_known_items(self, outcome: _Outcome) -> None:
         """Check that each rejected or late item was in the input."""

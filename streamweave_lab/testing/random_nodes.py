@@ -1,9 +1,9 @@
 """The nodes of random test graphs: how each kind is made, and what it must send, computed without the engine.
 
-A random graph is described as plain data: a `Vertex` is a node, a `Lead` is an edge into it, and a `Grain` is an item.
-Each kind of vertex is implemented twice. `draw_node` makes a real node for the engine, and `evaluate` computes the same
-with plain lists. A property test compares the two. The arithmetic on the values is arbitrary: it only makes a lost,
-doubled or misrouted item change the result, and must be the same in `_NODE_FACTORIES` and `_EXPECTED_OUTPUT`.
+A random graph is described as plain data: a `Vertex` is a node, a `VertexEdge` is an edge into it, and a `Grain` is an
+item. Each kind of vertex is implemented twice. `draw_node` makes a real node for the engine, and `evaluate` computes
+the same with plain lists. A property test compares the two. The arithmetic on the values is arbitrary: it only makes a
+lost, doubled or misrouted item change the result, and must be the same in `_NODE_FACTORIES` and `_EXPECTED_OUTPUT`.
 
 The nodes also note which configurations each item meets, so that a test can check that it meets only one. The
 engine calls a node's `configure` at the start, and at each change of the configuration.
@@ -36,7 +36,7 @@ class Grain(NamedTuple):
     value: int
 
 
-class Version(Config):
+class NumberedConfig(Config):
     """The configuration of a random graph: only a number, so that each item can note which ones it has met."""
 
     number: int = live(0)
@@ -47,7 +47,7 @@ Notes = dict[int, set[int]]
 
 
 @dataclass(frozen=True)
-class Lead:
+class VertexEdge:
     """An edge to a vertex: from the output port `port` of `node` to the vertex's input port `into`."""
 
     node: str
@@ -64,7 +64,7 @@ class Vertex:
     kind: str
     number: int = 0
     """Varies what the node does."""
-    leads: tuple[Lead, ...] = ()
+    leads: tuple[VertexEdge, ...] = ()
     size: float = 1.0
     """Of a window, in seconds."""
     ordered: bool = True
@@ -114,7 +114,7 @@ class ReplayedGrains(Replay[Grain]):
 
     def configure(self, config: Config) -> None:
         """Note this configuration for all following grains."""
-        assert isinstance(config, Version)  # noqa: S101 - start the graph with one
+        assert isinstance(config, NumberedConfig)  # noqa: S101 - start the graph with one
         self._number = config.number
 
     def poll(self, limit: int) -> Poll[Grain]:
@@ -141,8 +141,8 @@ class StreamedGrains(AsyncSource[Grain]):
         self._vertex = vertex
 
     def configure(self, config: Config) -> None:
-        """Accept any Version."""
-        assert isinstance(config, Version)  # noqa: S101 - start the graph with one
+        """Accept any NumberedConfig."""
+        assert isinstance(config, NumberedConfig)  # noqa: S101 - start the graph with one
 
     def seek(self, position: int) -> None:
         """Continue from that position."""
@@ -178,7 +178,7 @@ class Tag(Node):
 
     def configure(self, config: Config) -> None:
         """Note this configuration for all following grains."""
-        assert isinstance(config, Version)  # noqa: S101 - start the graph with one
+        assert isinstance(config, NumberedConfig)  # noqa: S101 - start the graph with one
         self._number = config.number
 
     def on_left(self, grain: Grain) -> None:
@@ -206,10 +206,10 @@ def _with_value(grain: Grain, value: int) -> Grain:
     return Grain(grain.origin, value)
 
 
-def _noting(notes: Notes, function: Callable[[Grain], Any]) -> Callable[[Grain, Version], Any]:
+def _noting(notes: Notes, function: Callable[[Grain], Any]) -> Callable[[Grain, NumberedConfig], Any]:
     """Wrap `function` so that it notes the configuration under which it gets each grain."""
 
-    def noting(grain: Grain, config: Version) -> Any:
+    def noting(grain: Grain, config: NumberedConfig) -> Any:
         note(notes, grain, config.number)
         return function(grain)
 
@@ -227,10 +227,10 @@ def _failing(vertex: Vertex) -> Callable[[Grain], Grain]:
     return fail
 
 
-def _awaited(vertex: Vertex, notes: Notes) -> Callable[[Grain, Version], Any]:
+def _awaited(vertex: Vertex, notes: Notes) -> Callable[[Grain, NumberedConfig], Any]:
     """Return an async function that sleeps for up to 3 ms, so that calls finish out of order."""
 
-    async def work(grain: Grain, config: Version) -> Grain:
+    async def work(grain: Grain, config: NumberedConfig) -> Grain:
         note(notes, grain, config.number)
         await asyncio.sleep(grain.value % 4 * 0.001)
         note(notes, grain, config.number)
@@ -246,22 +246,28 @@ def _unwrap(failure: Failure[Grain]) -> Grain:
 _NODE_FACTORIES: dict[str, Callable[[Vertex, Notes], Node]] = {
     "source": lambda vertex, notes: StreamedGrains(vertex) if vertex.streamed else ReplayedGrains(vertex, notes),
     "map": lambda vertex, notes: Map(
-        vertex.name, _noting(notes, lambda grain: _with_value(grain, grain.value * 3 + vertex.number)), config=Version
+        vertex.name,
+        _noting(notes, lambda grain: _with_value(grain, grain.value * 3 + vertex.number)),
+        config=NumberedConfig,
     ),
-    "fail": lambda vertex, notes: Map(vertex.name, _noting(notes, _failing(vertex)), config=Version),
+    "fail": lambda vertex, notes: Map(vertex.name, _noting(notes, _failing(vertex)), config=NumberedConfig),
     "unwrap": lambda vertex, _: Map(vertex.name, _unwrap),
     "filter": lambda vertex, notes: Filter(
-        vertex.name, _noting(notes, lambda grain: grain.value % 3 != vertex.number % 3), config=Version
+        vertex.name, _noting(notes, lambda grain: grain.value % 3 != vertex.number % 3), config=NumberedConfig
     ),
     "flat": lambda vertex, notes: FlatMap(
         vertex.name,
         _noting(notes, lambda grain: [_with_value(grain, grain.value * 10 + j) for j in range(grain.value % 3)]),
-        config=Version,
+        config=NumberedConfig,
     ),
     "route": lambda vertex, _: Route(vertex.name, odd=parity),
     "tag": Tag,
     "async": lambda vertex, notes: MapAsync(
-        vertex.name, _awaited(vertex, notes), concurrency=1 + vertex.number % 4, ordered=vertex.ordered, config=Version
+        vertex.name,
+        _awaited(vertex, notes),
+        concurrency=1 + vertex.number % 4,
+        ordered=vertex.ordered,
+        config=NumberedConfig,
     ),
     "window": lambda vertex, _: Window(vertex.name, digest, Tumbling(seconds=vertex.size), key=parity),
     "sink": lambda vertex, _: Collect(vertex.name),
@@ -271,14 +277,14 @@ _NODE_FACTORIES: dict[str, Callable[[Vertex, Notes], Node]] = {
 # --- Computing what they must send ---
 
 
-class Refused(NamedTuple):
+class ExpectedFailure(NamedTuple):
     """The part of a Failure that can be predicted: the node that raised an error, and the item."""
 
     node: str
     item: Any
 
 
-class Entry(NamedTuple):
+class TimedItem(NamedTuple):
     """An item, its event time, and the last watermark before it (`ahead`).
 
     The item is late if that watermark, the event time that its stream has reached, is past the end of its window.
@@ -289,12 +295,12 @@ class Entry(NamedTuple):
     time: float | None
     ahead: float = -inf
 
-    def with_value(self, value: int) -> Entry:
+    def with_value(self, value: int) -> TimedItem:
         """Return the same entry with another value."""
         return self._replace(item=_with_value(self.item, value))
 
 
-ByPort = dict[str, list[Entry]]
+ByPort = dict[str, list[TimedItem]]
 
 
 def evaluate(vertices: Sequence[Vertex], positions: dict[str, int]) -> dict[str, Counter[Any]]:
@@ -302,7 +308,7 @@ def evaluate(vertices: Sequence[Vertex], positions: dict[str, int]) -> dict[str,
 
     `vertices` are in topological order. A source that is named in `positions` sends only that many of its items.
     """
-    streams: dict[tuple[str, str], list[Entry]] = {}
+    streams: dict[tuple[str, str], list[TimedItem]] = {}
     items_by_sink: dict[str, Counter[Any]] = {}
     for vertex in vertices:
         inputs: ByPort = defaultdict(list)
@@ -323,21 +329,21 @@ def evaluate(vertices: Sequence[Vertex], positions: dict[str, int]) -> dict[str,
 
 def comparable(item: Any) -> Any:
     """Return an item of a sink as `evaluate` has it."""
-    return Refused(item.node, item.item) if isinstance(item, Failure) else item
+    return ExpectedFailure(item.node, item.item) if isinstance(item, Failure) else item
 
 
-def _source_entries(vertex: Vertex) -> list[Entry]:
+def _source_entries(vertex: Vertex) -> list[TimedItem]:
     if vertex.times is None:
-        return [Entry(grain, None) for grain in vertex.grains]
+        return [TimedItem(grain, None) for grain in vertex.grains]
     newest = accumulate(vertex.times, max, initial=-inf)  # the newest time before each grain, and one spare
     ahead = (before - vertex.lag for before in newest)
-    return [Entry(*entry) for entry in zip(vertex.grains, vertex.times, ahead, strict=False)]
+    return [TimedItem(*entry) for entry in zip(vertex.grains, vertex.times, ahead, strict=False)]
 
 
 def _expected_of_fail(vertex: Vertex, inputs: ByPort) -> ByPort:
     fails = [entry.item.value % 5 == vertex.number % 5 for entry in inputs["in"]]
     both = list(zip(inputs["in"], fails, strict=True))
-    failures = [entry._replace(item=Refused(vertex.name, entry.item)) for entry, failed in both if failed]
+    failures = [entry._replace(item=ExpectedFailure(vertex.name, entry.item)) for entry, failed in both if failed]
     return {"out": [entry for entry, failed in both if not failed], "error": failures}
 
 
@@ -363,8 +369,12 @@ def _expected_of_window(vertex: Vertex, inputs: ByPort) -> ByPort:
             else:
                 panes[parity(entry.item), start, end].append(entry.item)
     # The event time of a result is just before the end of its window.
-    sent = [Entry(digest(Pane(key, start, end, items)), end - 1e-9) for (key, start, end), items in panes.items()]
-    return {"out": sent, "late": late, "error": [Entry(Refused(vertex.name, entry.item), None) for entry in untimed]}
+    sent = [TimedItem(digest(Pane(key, start, end, items)), end - 1e-9) for (key, start, end), items in panes.items()]
+    return {
+        "out": sent,
+        "late": late,
+        "error": [TimedItem(ExpectedFailure(vertex.name, entry.item), None) for entry in untimed],
+    }
 
 
 _EXPECTED_OUTPUT: dict[str, Callable[[Vertex, ByPort], ByPort]] = {

@@ -3,8 +3,8 @@
 The engine reads a source by calling `poll`, or by iterating over its async `stream`. After a crash it makes a new
 source, and resumes it from a checkpoint: by `restore` with the saved snapshot if there is one, or else by `seek` to the
 saved position. `check_source` reads the source once as the reference, then resumes new ones at many positions, and
-compares the items. Each such pass is a `_Reading`. The passes use different batch sizes on purpose; the numbers mean
-nothing else.
+compares the items. Each such pass is a `_SourceReading`. The passes use different batch sizes on purpose; the numbers
+mean nothing else.
 
 A `SplitSource` reads several splits, such as files or partitions, in any order, so it is compared split by split.
 """
@@ -75,7 +75,7 @@ def check_source(
     longest_poll = seconds_if_duration("check_source", "longest_poll", longest_poll)
     if facts_of(source := make_source()).is_live:
         return _check_splits(make_source, config, most, longest_poll, resumable=resumable)
-    reference = _Reading(source, config, most, longest_poll)
+    reference = _SourceReading(source, config, most, longest_poll)
     with closing(reference):
         reference.read(limit=max(1, most // 20))
         reference.check_end()
@@ -84,7 +84,7 @@ def check_source(
         return reference.items
     if reference.seen < most:  # the whole source was read
         for limit in (1, 7):
-            with closing(_Reading(make_source(), config, most, longest_poll)) as again:
+            with closing(_SourceReading(make_source(), config, most, longest_poll)) as again:
                 again.read(limit)
                 reference.check_same(again, 0, f"with limit={limit}")
     for position in _sample_positions(reference.seen):
@@ -102,10 +102,10 @@ def _check_splits(
 ) -> list[Any]:
     """Check a SplitSource. `watched` makes it send (split, item), and limits the chunks that its reader gives."""
 
-    def reading(limit: int, most: int, saved: _Saved | None = None) -> _Reading:
+    def reading(limit: int, most: int, saved: _Saved | None = None) -> _SourceReading:
         # Here `limit` is the size of the reader's chunks. A resumed source gets its configuration only after its state,
         # from `_resume`.
-        each = _Reading(watched(make_source(), limit), None if saved else config, most, longest_poll, saves=True)
+        each = _SourceReading(watched(make_source(), limit), None if saved else config, most, longest_poll, saves=True)
         with closing(each):
             if saved is not None:
                 _resume(each.node, saved, config)
@@ -127,7 +127,7 @@ def _check_splits(
 
 def _check_answer(source: Source[Any], config: Config | None, saved: _Saved) -> None:
     """Check that a reader which is asked for its items since a checkpoint does not deny them."""
-    with closing(_Reading(source, config, 0, 0.0)) as asked:
+    with closing(_SourceReading(source, config, 0, 0.0)) as asked:
         state = saved.state.value(pickled=asked.node.pickled_state)
         try:
             why = asked.node._why_not_again(Since([state], [], saved.position, saved.position, was_committed=False))
@@ -137,21 +137,23 @@ def _check_answer(source: Source[Any], config: Config | None, saved: _Saved) -> 
 
 
 def _check_position(
-    reference: _Reading, make_source: Callable[[], Source[Any]], config: Config | None, at: int
+    reference: _SourceReading, make_source: Callable[[], Source[Any]], config: Config | None, at: int
 ) -> None:
     """Check that the source goes on correctly from position `at`, both by `seek` and from a snapshot."""
-    with closing(_Reading(make_source(), config, reference.most - at, reference.longest_poll)) as sought:
+    with closing(_SourceReading(make_source(), config, reference.most - at, reference.longest_poll)) as sought:
         if _seek(sought.node, at):
             _require(sought.node.position == at, f"after seek({at}) its position is {sought.node.position}")
             sought.read(limit=50)
             reference.check_same(sought, at, f"after seek({at})")
     # Read up to `at`, and resume a new source from each checkpoint of that reading.
-    with closing(_Reading(make_source(), config, at, reference.longest_poll, saves=True)) as before:
+    with closing(_SourceReading(make_source(), config, at, reference.longest_poll, saves=True)) as before:
         before.read(limit=3)
     for when, saved in before.saved.items():
         if saved.seen <= reference.seen:  # a stream may have gone further
             # No configuration yet: `_resume` gives it after the state.
-            with closing(_Reading(make_source(), None, reference.most - saved.seen, reference.longest_poll)) as resumed:
+            with closing(
+                _SourceReading(make_source(), None, reference.most - saved.seen, reference.longest_poll)
+            ) as resumed:
                 _resume(resumed.node, saved, config)
                 resumed.read(limit=50)
                 reference.check_same(resumed, saved.seen, f"restored from its snapshot at position {saved.seen}{when}")
@@ -200,7 +202,7 @@ def _check_no_seek(source: Source[Any], config: Config | None) -> None:
         node.closed()
 
 
-class _Reading:
+class _SourceReading:
     """A source that is read as in a run, and its items."""
 
     def __init__(
@@ -308,7 +310,7 @@ class _Reading:
         self.close()
         self.close()
 
-    def check_same(self, resumed: _Reading, position: int, how: str) -> None:
+    def check_same(self, resumed: _SourceReading, position: int, how: str) -> None:
         """Check that `resumed` has read the same items as this reading has from `position` on."""
         _require(
             resumed.seen == self.seen - position, f"{how}, {resumed.seen} items came instead of {self.seen - position}"

@@ -5,7 +5,7 @@
         run = sketch.graph().run_to_end(Version())
         assert sketch.found(run) == sketch.expected()
 
-A `Sketch` is plain data: a `Vertex` for each node, a `Lead` for each edge into it, and `Grain`s as the items of
+A `Sketch` is plain data: a `Vertex` for each node, a `VertexEdge` for each edge into it, and `Grain`s as the items of
 sources. `Version` is its configuration, a single number. All four are in `random_nodes`, which also computes the
 expected items.
 
@@ -23,7 +23,7 @@ from typing import Any
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.testing.random_nodes import Grain, Lead, Notes, Vertex, comparable, draw_node, evaluate
+from streamweave_lab.testing.random_nodes import Grain, Notes, Vertex, VertexEdge, comparable, draw_node, evaluate
 
 with needing("sw.testing.strategies", "hypothesis"):
     from hypothesis import strategies as st
@@ -180,10 +180,10 @@ def _sent_by(vertex: Vertex, port: str, chosen: list[_Stream]) -> _Stream:
 
 
 @st.composite
-def _leads(draw: st.DrawFn, streams: list[_Stream], into: str) -> tuple[Lead, ...]:
+def _leads(draw: st.DrawFn, streams: list[_Stream], into: str) -> tuple[VertexEdge, ...]:
     """Make an edge of a random capacity from each stream to the input port `into`."""
     capacities = st.sampled_from([1, 2, 3, 7, 64])
-    return tuple(Lead(stream.node, stream.port, into, draw(capacities)) for stream in streams)
+    return tuple(VertexEdge(stream.node, stream.port, into, draw(capacities)) for stream in streams)
 
 
 __all__ = ["Sketch", "sketches"]

@@ -16,7 +16,7 @@ from typing import TypeVar
 
 from streamweave_lab.errors import RunFailedError, StreamweaveError
 from streamweave_lab.installation import PACKAGE
-from streamweave_lab.tracebacks.own_line import Owner, file_of, own_index, owner_of
+from streamweave_lab.tracebacks.own_line import CodeOwner, file_of, own_index, owner_of
 
 E = TypeVar("E", bound=BaseException)
 
@@ -59,10 +59,10 @@ def failing_call(error: BaseException) -> TracebackType | None:
     """
     entries = _entries(error)
     index = own_index(list(map(file_of, entries)))
-    if index is not None and _owner(entries[index]) is Owner.USER:
+    if index is not None and _owner(entries[index]) is CodeOwner.USER:
         return _as_traceback(_without_package_entries(entries[: index + 1]))
-    library_entries = [entry for entry in entries if _owner(entry) not in (Owner.PACKAGE, Owner.COMPILED)]
-    package_entry_count = sum(_owner(entry) is Owner.PACKAGE for entry in entries)
+    library_entries = [entry for entry in entries if _owner(entry) not in (CodeOwner.PACKAGE, CodeOwner.COMPILED)]
+    package_entry_count = sum(_owner(entry) is CodeOwner.PACKAGE for entry in entries)
     is_direct_call = package_entry_count <= 1  # only the frame that made the call and caught the error
     return _as_traceback(library_entries) if is_direct_call else None
 
@@ -71,7 +71,7 @@ def _is_understandable(error: BaseException, entries: Sequence[TracebackType]) -
     """Return whether this package has raised the error on purpose, or the system or an interrupt has caused it."""
     if isinstance(error, StreamweaveError | OSError) or not isinstance(error, Exception):
         return True
-    if not entries or _owner(entries[-1]) is not Owner.PACKAGE:
+    if not entries or _owner(entries[-1]) is not CodeOwner.PACKAGE:
         return False
     last = entries[-1]
     if isinstance(error, AssertionError):
@@ -85,11 +85,13 @@ def _is_understandable(error: BaseException, entries: Sequence[TracebackType]) -
 def _is_understandable_cause(effect: BaseException, cause: BaseException, entries: Sequence[TracebackType]) -> bool:
     """Return whether `cause`, with its `entries`, needs no frames of the package. It has led to the error `effect`."""
     owners = [_owner(entry) for entry in entries]
-    if owners.count(Owner.PACKAGE) <= 1:  # the package expected it, and caught it right at the call
+    if owners.count(CodeOwner.PACKAGE) <= 1:  # the package expected it, and caught it right at the call
         return True
-    if Owner.USER in owners:
+    if CodeOwner.USER in owners:
         innermost_first = owners[::-1]
-        return innermost_first.index(Owner.USER) < innermost_first.index(Owner.PACKAGE)  # the user's code raised it
+        return innermost_first.index(CodeOwner.USER) < innermost_first.index(
+            CodeOwner.PACKAGE
+        )  # the user's code raised it
     # No code of the user's took part. If such an error has failed a whole run, it may well be a bug.
     return not isinstance(effect, RunFailedError) and not isinstance(cause, _TYPICAL_OF_BUGS)
 
@@ -100,19 +102,19 @@ def _without_package_entries(entries: Sequence[TracebackType]) -> list[Traceback
     is_package_work = False
     for entry in entries:
         owner = _owner(entry)
-        is_package_work = owner is Owner.PACKAGE or (is_package_work and owner is Owner.STANDARD_LIBRARY)
+        is_package_work = owner is CodeOwner.PACKAGE or (is_package_work and owner is CodeOwner.STANDARD_LIBRARY)
         if not is_package_work:
             kept.append(entry)
     return kept
 
 
-def _owner(entry: TracebackType) -> Owner:
+def _owner(entry: TracebackType) -> CodeOwner:
     """Return whose code a frame runs. Generated code is this package's if its module is, and else may be the user's."""
     owner = owner_of(file_of(entry))
     package = _module_name(entry).partition(".")[0]
-    if owner is not Owner.USER and (package == PACKAGE or (package == "pydantic" and _is_method_of_config(entry))):
-        return Owner.PACKAGE
-    return Owner.USER if owner is Owner.GENERATED else owner
+    if owner is not CodeOwner.USER and (package == PACKAGE or (package == "pydantic" and _is_method_of_config(entry))):
+        return CodeOwner.PACKAGE
+    return CodeOwner.USER if owner is CodeOwner.GENERATED else owner
 
 
 def _module_name(entry: TracebackType) -> str:

@@ -30,7 +30,7 @@ _MAX_FRAMES = 100
 """An error that is raised again for each item has an ever longer traceback."""
 
 
-class Owner(Enum):
+class CodeOwner(Enum):
     """Whose code a frame runs."""
 
     PACKAGE = auto()
@@ -43,34 +43,34 @@ class Owner(Enum):
     USER = auto()
 
 
-def owner_of(file: str) -> Owner:
+def owner_of(file: str) -> CodeOwner:
     """Return whose code has this file name."""
-    return Owner.USER if file == "<string>" and sys.argv[:1] == ["-c"] else _owner_of(file)
+    return CodeOwner.USER if file == "<string>" and sys.argv[:1] == ["-c"] else _owner_of(file)
 
 
 @lru_cache(maxsize=1024)
-def _owner_of(file: str) -> Owner:
+def _owner_of(file: str) -> CodeOwner:
     path = file.replace("\\", "/")
     if path.startswith("<frozen "):
-        return Owner.STANDARD_LIBRARY
+        return CodeOwner.STANDARD_LIBRARY
     if path.startswith("<"):
-        return Owner.USER if path.startswith(_TYPED_IN) else Owner.GENERATED
+        return CodeOwner.USER if path.startswith(_TYPED_IN) else CodeOwner.GENERATED
     if path.endswith(_COMPILED):
-        return Owner.COMPILED
+        return CodeOwner.COMPILED
     exists = os.path.exists(file)  # noqa: PTH110 - that of Path raises for a name that is too long
     if path.startswith(_PACKAGE_FOLDER) or (f"/{PACKAGE}/" in path and not exists):  # or that of another machine
         # The examples and runbooks use the package as a user's program does.
-        return Owner.USER if re.search(f"/{PACKAGE}/(examples|runbooks)/", path) else Owner.PACKAGE
+        return CodeOwner.USER if re.search(f"/{PACKAGE}/(examples|runbooks)/", path) else CodeOwner.PACKAGE
     if _INSTALLED.match(path):
-        return Owner.THIRD_PARTY
+        return CodeOwner.THIRD_PARTY
     if path.startswith(_PYTHON_FOLDER) or _OTHER_PYTHON.search(path):
-        return Owner.STANDARD_LIBRARY
+        return CodeOwner.STANDARD_LIBRARY
     if exists:
-        return Owner.USER
+        return CodeOwner.USER
     folder, slash, _ = path.partition("/")
     if slash and folder in sys.modules and _INSTALLED.match(_path_of_module(folder)):  # Cython also compiles .py files
-        return Owner.COMPILED
-    return Owner.USER if path.endswith((".py", ".ipynb")) else Owner.GENERATED
+        return CodeOwner.COMPILED
+    return CodeOwner.USER if path.endswith((".py", ".ipynb")) else CodeOwner.GENERATED
 
 
 def _path_of_module(name: str) -> str:
@@ -84,9 +84,11 @@ def own_index(files: Sequence[str]) -> int | None:
     counts as the user's, because it may be installed or made by `exec`. Return None if there is no such function.
     """
     owners = list(map(owner_of, files))
-    if Owner.USER in owners:
-        return len(owners) - 1 - owners[::-1].index(Owner.USER)
-    called = [file for file, owner in zip(files, owners, strict=True) if owner in (Owner.THIRD_PARTY, Owner.GENERATED)]
+    if CodeOwner.USER in owners:
+        return len(owners) - 1 - owners[::-1].index(CodeOwner.USER)
+    called = [
+        file for file, owner in zip(files, owners, strict=True) if owner in (CodeOwner.THIRD_PARTY, CodeOwner.GENERATED)
+    ]
     if not called:
         return None
     return max(index for index, file in enumerate(files) if _library_of(file) == _library_of(called[0]))

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from pathlib import Path
     from types import FrameType
 
-    from streamweave_lab.views.types import Chart, Table, TracePicture
+    from streamweave_lab.views.types import Chart, NodeTable, TracePicture
 
 
 def run_bundle(run: Any) -> Any:
@@ -32,7 +32,7 @@ def write_report(run: Any, path: str | PathLike[str]) -> Path:
     return page.write_report(run, path)
 
 
-def table_of(node: Any, **arguments: Any) -> Table:
+def table_of(node: Any, **arguments: Any) -> NodeTable:
     """Return the live table of a node, for the arguments of its method `table`."""
     from streamweave_lab.jupyter.tables import table
 

@@ -4,7 +4,7 @@ Only type checkers and documentation tools import this file, because it needs th
 """
 
 from streamweave_lab.jupyter.charts.chart import Chart
-from streamweave_lab.jupyter.tables.table import Table
+from streamweave_lab.jupyter.tables.table import NodeTable
 from streamweave_lab.jupyter.trace.widget import TracePicture
 
-__all__ = ["Chart", "Table", "TracePicture"]
+__all__ = ["Chart", "NodeTable", "TracePicture"]

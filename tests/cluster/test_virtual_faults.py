@@ -16,7 +16,7 @@ from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
-from streamweave_lab.testing.random_nodes import Version
+from streamweave_lab.testing.random_nodes import NumberedConfig
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.examples import examples
 
@@ -32,7 +32,7 @@ class Faults(MemoryLog):
         self.tasks: list[asyncio.Task[Any]] = []
 
     def to_end(self, graph: sw.Graph, shards: int, every: float = 0.004) -> ShardedRun:
-        self.shards, self.is_draining = VirtualShards(plan_spread(graph, shards), Version(), self, every), False
+        self.shards, self.is_draining = VirtualShards(plan_spread(graph, shards), NumberedConfig(), self, every), False
         with asyncio.Runner(loop_factory=VirtualLoop) as runner:
             run = runner.run(self.watch())
         for shard in run.shards.values():

@@ -24,7 +24,7 @@ from streamweave_lab.cluster.virtual import run_shards_to_end
 from streamweave_lab.engine.any_run import SharedMembers
 from streamweave_lab.errors import IllegalMoveError, RunFailedError
 from streamweave_lab.state.codec.codec import decode, encode
-from streamweave_lab.testing.random_nodes import Version
+from streamweave_lab.testing.random_nodes import NumberedConfig
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.examples import examples
 from tests.on_shards import results
@@ -33,7 +33,7 @@ from tests.on_shards import results
 @settings(max_examples=examples(10))
 @given(sketch=sketches(), shards=st.sampled_from([1, 2, 3, 7]))
 def test_a_random_graph_gives_the_same_on_any_number_of_shards(sketch: Sketch, shards: int) -> None:
-    assert sketch.found(run_shards_to_end(sketch.graph(), Version(), shards)) == sketch.expected()
+    assert sketch.found(run_shards_to_end(sketch.graph(), NumberedConfig(), shards)) == sketch.expected()
 
 
 def test_a_key_has_the_same_hash_on_every_machine() -> None:

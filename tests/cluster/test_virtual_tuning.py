@@ -13,7 +13,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.memory_log import MemoryLog
-from streamweave_lab.cluster.messages import Orders
+from streamweave_lab.cluster.messages import ShardOrders
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.config import ShardConfig
 from streamweave_lab.cluster.shard.tables import ClusterRecord
@@ -40,7 +40,7 @@ class TunedShards(VirtualShards):
 
     def start(self, shard: int, gate: asyncio.Event | None = None) -> None:
         settings = self.settings[shard] = ShardConfig(None)
-        settings.choose(self.record, Orders(), None)
+        settings.choose(self.record, ShardOrders(), None)
         self._config = settings.config
         super().start(shard, gate)
 
@@ -55,7 +55,7 @@ class TunedShards(VirtualShards):
             behind = [n for n, run in self.runs.items() if self.settings[n].version < version and not run.settled]
             for shard in behind:
                 if self.runs[shard].lifecycle.state is State.RUNNING:
-                    self.settings[shard].follow(self.runs[shard], Orders(config_version=version), self.config)
+                    self.settings[shard].follow(self.runs[shard], ShardOrders(config_version=version), self.config)
             return behind
 
         await until(tell_those_behind, lambda behind: not behind, every=0.01)

@@ -6,7 +6,7 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
-from streamweave_lab.config.text import LARGEST, UnreadableError, clean_environ, read_secret, read_text
+from streamweave_lab.config.text import LARGEST, UnreadableFileError, clean_environ, read_secret, read_text
 from streamweave_lab.errors import ConfigError
 from tests.messages import wording
 
@@ -52,17 +52,17 @@ def test_the_error_about_an_unreadable_secret_has_the_reason_and_never_the_secre
     path = tmp_path / "key"
     for content, why in ((b"hush\n\xe9", "it is not UTF-8 text in line 2"), (b"\xff\xfeh", "it is not UTF-16 text")):
         path.write_bytes(content)
-        with pytest.raises(UnreadableError, match=why) as refused:
+        with pytest.raises(UnreadableFileError, match=why) as refused:
             read_secret(path)
         assert "hush" not in str(refused.value)
         assert refused.value.__suppress_context__
     for wrong, why in ((tmp_path / "none", "No such file"), (tmp_path, "Is a directory")):
-        with pytest.raises(UnreadableError, match=why):
+        with pytest.raises(UnreadableFileError, match=why):
             read_secret(wrong)
 
 
 def test_an_endless_file_is_refused():
-    with pytest.raises(UnreadableError, match=f"more than {LARGEST} characters"):
+    with pytest.raises(UnreadableFileError, match=f"more than {LARGEST} characters"):
         read_text("/dev/zero")
 
 

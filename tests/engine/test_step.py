@@ -32,7 +32,7 @@ from streamweave_lab.testing import Witness, run_interleaved
 from streamweave_lab.testing.interleave import Interleaver
 from streamweave_lab.testing.laws import check_edge, check_node
 from streamweave_lab.testing.loop import run_virtual
-from streamweave_lab.testing.random_nodes import Version
+from streamweave_lab.testing.random_nodes import NumberedConfig
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.engine.core.test_random_graphs import counters, nothing_is_left
 from tests.engine.readings.test_truth import Ticking
@@ -387,7 +387,7 @@ def test_steps_at_any_moment_lose_nothing_and_between_them_nothing_flows(
                 assert counters(run) == before
             await run.resume()
 
-    run = run_interleaved(sketch.graph(), Random(seed), config=Version(), script=script, witness=Witness)
+    run = run_interleaved(sketch.graph(), Random(seed), config=NumberedConfig(), script=script, witness=Witness)
     assert sketch.found(run) == sketch.expected()
     assert nothing_is_left(run)
 

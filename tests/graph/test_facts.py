@@ -12,7 +12,7 @@ from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.connectors import CSV, CSVFile, JSONLinesFile, SQLiteTable
 from streamweave_lab.errors import GraphError, RunFailedError
 from streamweave_lab.graph.facts import Facts, Read, facts_of, has_own_code, overridden_hooks
-from streamweave_lab.graph.fields.optional import Presence, presence_of
+from streamweave_lab.graph.fields.optional import FieldPresence, presence_of
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.walks import STOP, edges_after, edges_before
 from streamweave_lab.testing.loop import run_virtual
@@ -82,8 +82,8 @@ def test_a_misspelt_field_is_found_behind_an_operator_that_declares_to_pass_item
         through(sw.Replay("rows", ROWS), kind("own"), sw.Filter("big", sw.col("xx") > 9))
         for kind in (DeclaredRecords, Records)
     )
-    assert presence_of(unknown, "big", "xx") is Presence.UNKNOWN
-    assert presence_of(declared, "big", "xx") is Presence.IN_ALL_OR_NONE
+    assert presence_of(unknown, "big", "xx") is FieldPresence.UNKNOWN
+    assert presence_of(declared, "big", "xx") is FieldPresence.IN_ALL_OR_NONE
     with pytest.raises(RunFailedError, match="xx"):
         declared.run_to_end()
 

@@ -28,7 +28,7 @@ from streamweave_lab.http.client import client, polling, remote_tables
 from streamweave_lab.http.client.remote_run import attach
 from streamweave_lab.http.server import routes as app
 from streamweave_lab.http.server import table_threads
-from streamweave_lab.jupyter.tables.live import View
+from streamweave_lab.jupyter.tables.live import PageView
 from streamweave_lab.tables.remote import values
 from streamweave_lab.tables.rows import Query
 from tests.http.helpers import NO_TLS, TOKEN, Process
@@ -81,7 +81,7 @@ def ended(items: Any, sink: Any = None, config: Any = None, **options: Any) -> A
 
 def answer_of(table: Any, query: Query | None = None) -> dict[str, Any]:
     """Return what a view of a table gets. The field `rest` is left out, because only a slow read adds it."""
-    view = View(query or table._query, 0)
+    view = PageView(query or table._query, 0)
     table._answer({"v": view}, table._origin.ended)
     return {name: value for name, value in view.sent.items() if name != "rest"}
 

@@ -6,7 +6,7 @@ import asyncio
 import threading
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.jupyter.controls import Controls
+from streamweave_lab.jupyter.controls import ButtonControls
 from tests.jupyter.runs import Limits, waiting
 from tests.messages import wording
 from tests.waiting import until
@@ -22,7 +22,7 @@ class Desk:
 
     def __init__(self, run: Run) -> None:
         self.answers: list[dict[str, Any]] = []
-        self._controls = Controls(run, asyncio.get_running_loop(), self.answers.append)
+        self._controls = ButtonControls(run, asyncio.get_running_loop(), self.answers.append)
         self._pressed = 0
 
     async def press(self, verb: str, **more: Any) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from streamweave_lab.errors import RunFailedError
 from streamweave_lab.jupyter.frames import events
 from streamweave_lab.jupyter.static_view import static_view
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.status.ending import Ending, ending
+from streamweave_lab.status.ending import ShownEnding, ending
 from tests.jupyter.runs import finished, waiting
 from tests.messages import mentions, wording
 from tests.waiting import until
@@ -35,14 +35,14 @@ def held() -> sw.Graph:
     return sw.Graph("held", path >> sw.Count("c"))
 
 
-def said(status: Status) -> Ending:
+def said(status: Status) -> ShownEnding:
     told = ending(status)
     assert told is not None
     return told
 
 
-def ended_by(graph: sw.Graph, act: Any, **started: Any) -> Ending:
-    async def main() -> Ending:
+def ended_by(graph: sw.Graph, act: Any, **started: Any) -> ShownEnding:
+    async def main() -> ShownEnding:
         run = graph.start(**started)
         await asyncio.sleep(0.05)
         await act(run)
@@ -143,7 +143,7 @@ def test_what_was_held_back_between_two_events_is_counted_with_them() -> None:
 
 @pytest.mark.parametrize(("verb", "word"), [("drain", "Drained"), ("stop", "Stopped")])
 def test_a_run_that_a_newer_one_has_replaced_says_so(verb: Any, word: str) -> None:
-    async def main() -> Ending:
+    async def main() -> ShownEnding:
         run = waiting().start()
         await asyncio.sleep(0.05)
         newer = waiting().start(replace=verb)

@@ -9,7 +9,7 @@ from typing import Any
 from streamweave_lab import Status
 from streamweave_lab.jupyter.feed import LEASE_SECONDS, Feed
 from streamweave_lab.jupyter.frames import frame, numbers_of, packed_counters
-from streamweave_lab.jupyter.history import HISTORY_BYTES, HISTORY_SECONDS, History
+from streamweave_lab.jupyter.history import HISTORY_BYTES, HISTORY_SECONDS, FrameHistory
 from streamweave_lab.status.document import MAX_EVENTS, EventStatus, NodeStatus
 from streamweave_lab.status.signals.figures import ProcessStatus
 from tests.jupyter.incidents import incident
@@ -116,7 +116,7 @@ def test_history_is_a_frame_a_second_for_ten_minutes() -> None:
 
 
 def test_the_history_of_a_large_graph_is_thinned_evenly_to_its_size() -> None:
-    history = History()
+    history = FrameHistory()
     for second in range(2000):
         history.add(second, second.to_bytes(48_000, "little"), {}, ())
     kept = [int.from_bytes(each, "little") for each in history]

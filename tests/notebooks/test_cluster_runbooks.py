@@ -65,14 +65,14 @@ def test_only_a_host_and_a_process_id_get_into_a_command(name):
 
 
 def test_a_new_epoch_begins_the_wait_for_steady_commits_anew():
-    steady = shards.Committing(seconds=5)
+    steady = shards.KeepsCommitting(seconds=5)
     looks = [(1, 10), (1, 14), (2, 16), (2, 20), (2, 22)]
     found = [steady(status(shard(epoch=epoch, committed_at=at), shard(state="stopped"))) for epoch, at in looks]
     assert found == [False, False, False, False, True]
 
 
 def test_one_running_shard_without_a_new_commit_keeps_the_incident_open():
-    committing = shards.Committing()
+    committing = shards.KeepsCommitting()
     assert not any(committing(status(shard(committed_at=at), shard(committed_at=1))) for at in (1, 2, 3))
 
 

@@ -5,7 +5,7 @@ from random import Random
 
 from streamweave_lab import LocalRun
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
-from streamweave_lab.engine.event_loop import Scheduler
+from streamweave_lab.engine.event_loop import LoopScheduler
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.testing import Witness
 
@@ -36,7 +36,7 @@ class _Laws(Witness):
         """Leave the Status out, because its times add up only with a finer clock."""
 
 
-class Watcher(Scheduler):
+class Watcher(LoopScheduler):
     """Checks the counts and frontiers of a run between its slices of work. The loop's handler gets any error."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:

@@ -12,7 +12,7 @@ from unittest.mock import patch
 import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.recording import recorder
-from streamweave_lab.recording.entries import HEARTBEAT, Entry
+from streamweave_lab.recording.entries import HEARTBEAT, RecordEntry
 from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.recording.segments import SegmentLog
 from streamweave_lab.status.document import EventStatus
@@ -42,9 +42,9 @@ class DirectWriter:
     def __init__(self, storage: Any, graph: str, max_bytes: int) -> None:
         self.log, self.max_bytes = SegmentLog(storage, graph, max_bytes), max_bytes
 
-    def add(self, entries: Sequence[Entry], heartbeat: RunEnd) -> None:
+    def add(self, entries: Sequence[RecordEntry], heartbeat: RunEnd) -> None:
         self.log.add(
-            [*entries, Entry.of(HEARTBEAT, heartbeat.heard_at or 0.0, replace(heartbeat, number=self.log.run))]
+            [*entries, RecordEntry.of(HEARTBEAT, heartbeat.heard_at or 0.0, replace(heartbeat, number=self.log.run))]
         )
         self.log.make_room()
 

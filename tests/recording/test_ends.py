@@ -19,7 +19,7 @@ from pydantic import SecretStr
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import segments
-from streamweave_lab.recording.entries import MOMENT, Entry, unpack_entries
+from streamweave_lab.recording.entries import MOMENT, RecordEntry, unpack_entries
 from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.status.run_end import RunEnd
 from tests.recording.shop import ended, endless, events, pages, price, shop
@@ -274,8 +274,8 @@ def test_the_end_is_recorded_also_if_the_figures_cannot_be(store, monkeypatch):
     def of(kind, at, value):
         return real(kind, at, object() if kind == MOMENT else value)
 
-    real = Entry.of
-    monkeypatch.setattr(Entry, "of", of)
+    real = RecordEntry.of
+    monkeypatch.setattr(RecordEntry, "of", of)
     ended(shop({"price": 1}), store)
     assert sw.read_record(store).runs[0].end.how == "finished"
 

@@ -1,6 +1,6 @@
 """A Status that is recorded or sent has the figures of its time, without what only makes it long."""
 
-from streamweave_lab.recording.entries import MOMENT, Entry
+from streamweave_lab.recording.entries import MOMENT, RecordEntry
 from streamweave_lab.recording.moments import history_of, shortened, with_history
 from streamweave_lab.recording.reading import RecordedRun
 from streamweave_lab.status.document import NodeStatus
@@ -23,7 +23,7 @@ def leaking():
 
 def test_a_killed_run_leaves_its_figures_and_all_its_latest_checkpoints():
     status = leaking()
-    entries = [Entry.of(MOMENT, 1003 + n, shortened(status, HISTORY if n else ())) for n in range(30)]
+    entries = [RecordEntry.of(MOMENT, 1003 + n, shortened(status, HISTORY if n else ())) for n in range(30)]
     run = RecordedRun(entries, RunEnd("killed"))
     assert run.moment(29).checkpoint.history == HISTORY[:1]
     last = run.last_status()

@@ -9,7 +9,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.recording import recorder, segments
-from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MOMENT, Entry
+from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MOMENT, RecordEntry
 from streamweave_lab.recording.reading import read_from_storage
 from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.recording.segments import SegmentLog
@@ -26,7 +26,12 @@ def size_of(folder: Path) -> int:
 
 
 def write(opened: SegmentLog, at: int, chance: random.Random, kind: bytes = MOMENT) -> None:
-    opened.add([Entry(kind, at, chance.randbytes(400)), Entry.of(HEARTBEAT, at, RunEnd("running", number=opened.run))])
+    opened.add(
+        [
+            RecordEntry(kind, at, chance.randbytes(400)),
+            RecordEntry.of(HEARTBEAT, at, RunEnd("running", number=opened.run)),
+        ]
+    )
     opened.make_room()
 
 
@@ -58,7 +63,7 @@ def test_a_smaller_size_shrinks_the_record_at_the_next_start(any_store):
     shop().run_to_end(store=any_store, record=False)
     opened, chance = SegmentLog(storage := any_store.record_shelf(), "shop", 1_000_000), random.Random(1)
     for at in range(20):
-        opened.add([Entry(MOMENT, at, chance.randbytes(1000)) for _ in range(10)])
+        opened.add([RecordEntry(MOMENT, at, chance.randbytes(1000)) for _ in range(10)])
     ended(shop(), any_store, record="100kB")
     assert sum(storage.sizes().values()) <= 100_000
     storage.close()

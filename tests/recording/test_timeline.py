@@ -10,7 +10,7 @@ import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import in_memory
 from streamweave_lab.recording.archive import RunArchive
-from streamweave_lab.recording.entries import EVENT, MOMENT, PIN, Entry
+from streamweave_lab.recording.entries import EVENT, MOMENT, PIN, RecordEntry
 from streamweave_lab.recording.in_memory import RecordInMemory
 from streamweave_lab.recording.points import Point, PointMaker, merged, points_in
 from streamweave_lab.recording.reading import Record, RecordedRun, read_from_storage
@@ -81,7 +81,7 @@ def test_an_incident_is_shown_with_the_root_that_it_had_in_the_end():
         status.model_copy(update={"uptime": at, "incidents": [vars(first) | {"node": root}] if root else []})
         for at, root in enumerate(roots)
     ]
-    entries = [Entry.of(MOMENT, at, each) for at, each in enumerate(moments)]
+    entries = [RecordEntry.of(MOMENT, at, each) for at, each in enumerate(moments)]
     assert moment_in(Record("shop", "", (RecordedRun(entries, RunEnd("killed")),)), 0, first.id).last.uptime == 2
 
 
@@ -89,7 +89,7 @@ def test_the_timeline_reaches_back_a_week_with_some_hundred_points_for_each_span
     now = 9 * DAY
     entries = [point(at, 10.0).entry() for at in range(10, now + 1, 10)]
     entries += [
-        Entry.of(EVENT, at, EventStatus(at=at, event="config.applied", level="info", message=""))
+        RecordEntry.of(EVENT, at, EventStatus(at=at, event="config.applied", level="info", message=""))
         for at in (DAY, 3 * DAY)
     ]
     runs = (RecordedRun([], RunEnd("killed", heard_at=1.0)), RecordedRun(entries, RunEnd("killed", heard_at=now)))
@@ -112,7 +112,7 @@ def test_without_a_store_a_day_stays_within_its_memory(monkeypatch):
 
 def test_a_live_run_has_its_stored_past_and_its_newest_minutes_once_each():
     def entries(*times):
-        return [each for at in times for each in (Entry(MOMENT, at, b""), point(at).entry())]
+        return [each for at in times for each in (RecordEntry(MOMENT, at, b""), point(at).entry())]
 
     archive = RunArchive("shop", lambda: RecordedRun(entries(6, 7, 8), RunEnd("running", number=2)))
     for times in ((1, 2), (4, 6), (11,)):  # the last is of a run that has taken over
@@ -133,21 +133,25 @@ def test_a_record_in_memory_can_follow_that_of_the_run_before():
 
 def test_an_incident_that_flaps_all_the_time_cannot_stop_the_thinning():
     chance = random.Random(1)
-    entries = [each for at in range(400) for each in (Entry(MOMENT, at, chance.randbytes(100)), Entry(PIN, at, b""))]
+    entries = [
+        each
+        for at in range(400)
+        for each in (RecordEntry(MOMENT, at, chance.randbytes(100)), RecordEntry(PIN, at, b""))
+    ]
     for _ in range(8):
         entries = thin_by_half(entries, 1000)
     assert 10 < sum(each.kind == MOMENT for each in entries) <= 34
 
 
 def test_a_pinned_moment_keeps_the_second_before_and_one_for_slow_streams():
-    entries = [Entry(PIN, 51, b""), *(Entry(MOMENT, at, b"x") for at in range(100))]
+    entries = [RecordEntry(PIN, 51, b""), *(RecordEntry(MOMENT, at, b"x") for at in range(100))]
     for _ in range(9):
         entries = thin_by_half(entries, 1000)
     assert [each.at for each in entries if each.kind == MOMENT] == [43, 50, 51, 99]
 
 
 def test_a_pinned_event_stays_in_a_flood_of_others():
-    entries = [Entry(PIN, 50, b""), *(Entry(EVENT, at, b"x" * 100) for at in range(100))]
+    entries = [RecordEntry(PIN, 50, b""), *(RecordEntry(EVENT, at, b"x" * 100) for at in range(100))]
     assert [each.at for each in thin_by_half(entries, 1000) if each.kind == EVENT and 25 <= each.at < 75] == [50]
 
 
@@ -185,7 +189,7 @@ def test_a_point_has_the_levels_of_its_status():
 
 def test_a_point_is_stored_as_it_has_always_been():
     stored = struct.pack("<d13f", *range(1, 15))
-    (read,) = points_in([Entry(b"c", 0, stored)])
+    (read,) = points_in([RecordEntry(b"c", 0, stored)])
     names = "peak_at seconds rate delivered errors peak_rate peak_errors backlog"
     names += " latency median_latency age lag memory state"
     assert ([getattr(read, name) for name in names.split()], read.entry().content) == ([*range(1, 15)], stored)

@@ -22,7 +22,7 @@ import pyarrow.parquet as pq
 import streamweave_lab as sw
 from streamweave_lab.cluster import dask, worker
 from streamweave_lab.cluster.shard.tables import ShardLog
-from streamweave_lab.connector_base.driver.at_once import AtOnce
+from streamweave_lab.connector_base.driver.at_once import WriteAtOnce
 from streamweave_lab.connector_base.driver.common import Driver
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, ParquetFile, PostgresTable, SQLiteTable
 from streamweave_lab.errors import StreamweaveError
@@ -221,8 +221,8 @@ def _kill_at(site: Site, step: int) -> None:
         return call
 
     for owner, name in [
-        (os, "fsync"), (sw.SqliteStore, "write_in"), (ShardLog, "begin"), (AtOnce, "begin"), (AtOnce, "go_back"),
-        (Driver, "_write"),
+        (os, "fsync"), (sw.SqliteStore, "write_in"), (ShardLog, "begin"), (WriteAtOnce, "begin"),
+        (WriteAtOnce, "go_back"), (Driver, "_write"),
     ]:  # fmt: skip
         setattr(owner, name, watched(getattr(owner, name)))
     sys.addaudithook(lambda event, _: event in ("os.rename", "os.remove", "os.truncate") and perhaps())

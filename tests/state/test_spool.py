@@ -16,7 +16,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.state import spool
 from streamweave_lab.state.codec.codec import encode
-from streamweave_lab.state.codec.deltas import Frame, TableMark, with_tables
+from streamweave_lab.state.codec.deltas import DeltaFrame, TableMark, with_tables
 from streamweave_lab.state.pieces import Pieces
 from streamweave_lab.state.store import Checkpoint, EncodedState
 
@@ -38,7 +38,7 @@ def test_a_spool_gives_back_its_bytes_whatever_the_disk_does(monkeypatch, tmp_pa
     elif disk == "filling up":
         monkeypatch.setattr(tempfile, "TemporaryFile", lambda **_: FillingUp(tmp_path / "file", "w+"))
     data, kept = bytes(range(40)), spool.Spool()
-    whole = spool.Span(kept, 0, 40)
+    whole = spool.SpoolSpan(kept, 0, 40)
     for start in range(0, 40, 4):
         kept.write(data[start : start + 4])
         assert bytes(whole[:2]) == data[:2]
@@ -65,7 +65,7 @@ def test_decoded_tables_share_their_texts_and_keep_values_apart_that_are_only_eq
         {"one": 0.0, "two": -0.0},
         {"two": 1.0, "one": 1.0, 1: 1, 2.0: True},
     ]
-    frames = [Frame("append", n, encode([[*table], [*table.values()]])) for n, table in enumerate(tables)]
+    frames = [DeltaFrame("append", n, encode([[*table], [*table.values()]])) for n, table in enumerate(tables)]
     read = with_tables([TableMark(n, "dict") for n in range(3)], frames)
     assert repr(read) == repr(tables)
     (one,), (two,) = read[0].values()

@@ -14,7 +14,7 @@ import streamweave_lab as sw
 from streamweave_lab.errors import ConfigError, IllegalMoveError
 from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.runbooks.diagnosis.ranking import judge
-from streamweave_lab.status.advice import Advice, Trial, advice_in
+from streamweave_lab.status.advice import Advice, AdviceTrial, advice_in
 from streamweave_lab.status.shards.combined import combine
 from streamweave_lab.testing.loop import run_virtual
 from tests.cures.world import Live
@@ -123,7 +123,7 @@ def test_slots_that_run_empty_between_waves_from_other_shards_get_an_offer_while
         both = combine(run.graph, {0: shard, 1: shard}).model_copy(update={"tunable": status.tunable})
         (offer,) = advice_in(both)
         assert offer.tuning == advice.tuning
-        assert Trial(offer, both).effect.before == pytest.approx(2 * lately.rate)
+        assert AdviceTrial(offer, both).effect.before == pytest.approx(2 * lately.rate)
         assert advice_in(both.model_copy(update={"bottleneck_node": None})) == ()
 
 
@@ -192,7 +192,7 @@ def test_a_pause_does_not_count_against_a_change() -> None:
 def test_a_pause_between_two_looks_does_not_count_either() -> None:
     @with_offer(_graph())
     async def _(run: Any, advice: Advice) -> None:
-        trial = Trial(advice, run.status())
+        trial = AdviceTrial(advice, run.status())
         await run.tune(advice.tuning)
         for second in range(15):
             effect = trial.observe(run.status())

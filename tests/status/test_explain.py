@@ -37,7 +37,7 @@ from streamweave_lab.status.explain import Explained, Explanation, explain
 from streamweave_lab.testing import run_interleaved
 from streamweave_lab.testing.interleave import Interleaver
 from streamweave_lab.testing.loop import run_virtual
-from streamweave_lab.testing.random_nodes import Version
+from streamweave_lab.testing.random_nodes import NumberedConfig
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.examples import examples
 from tests.messages import mentions, wording
@@ -525,5 +525,5 @@ def test_whatever_happens_in_a_run_can_be_explained(sketch: Sketch, seed: int, m
             explaining(run)()
             await run.resume()
 
-    run = run_interleaved(sketch.graph(), Random(seed), config=Version(), script=script, witness=explaining)
+    run = run_interleaved(sketch.graph(), Random(seed), config=NumberedConfig(), script=script, witness=explaining)
     explaining(run)()

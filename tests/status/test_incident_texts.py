@@ -15,7 +15,7 @@ from streamweave_lab.cli.commands.top.rates import RatedStatus
 from streamweave_lab.cli.commands.top.view import frame
 from streamweave_lab.cli.service.service import _event_line, _is_printed
 from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
-from streamweave_lab.ops.logs.records import Record, fields
+from streamweave_lab.ops.logs.records import WaitingEvent, fields
 from streamweave_lab.ops.systemd import summary
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.explain import explain
@@ -123,7 +123,7 @@ def event(name="incident.began", level="warning", **changes) -> EventStatus:
 )
 @pytest.mark.parametrize("name", ["incident.began", "incident.ended"])
 def test_a_log_has_the_id_and_no_quote_unless_it_keeps_items(name, changes, logged):
-    record = Record("flights", event(name, **changes), AT)
+    record = WaitingEvent("flights", event(name, **changes), AT)
     line = fields(record, items=False)
     assert (line["message"], line["incident"], line["code"]) == (logged, "a1", "refused items")
     assert "4111" in fields(record, items=True)["message"]

@@ -11,7 +11,7 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
-from streamweave_lab.connector_base.server import AwayError, Server
+from streamweave_lab.connector_base.server import AwayError, ServerSettings
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import MessageSource
 from streamweave_lab.engine.readings.summary import summary_of
@@ -44,8 +44,8 @@ class Broker:
             raise AwayError("the broker is down")
 
 
-class Feed(MessageSource[int, Server]):
-    _server_type, follow, guarantee = Server, True, "effectively once"
+class Feed(MessageSource[int, ServerSettings]):
+    _server_type, follow, guarantee = ServerSettings, True, "effectively once"
 
     def __init__(self, broker: Broker, server: Any = ADDRESS, **options: Any) -> None:
         super().__init__("logs", server, **options)
@@ -74,8 +74,8 @@ class _Reader(sw.SplitReader):
             yield sw.Chunk(split, items, self.at[split], backlog=size - self.at[split], written_at=(written, written))
 
 
-class Out(MessageSink[Server]):
-    _server_type = Server
+class Out(MessageSink[ServerSettings]):
+    _server_type = ServerSettings
 
     def __init__(self, broker: Broker) -> None:
         super().__init__("out", ADDRESS)

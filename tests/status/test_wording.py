@@ -26,7 +26,7 @@ from streamweave_lab.errors import (
 from streamweave_lab.http.client import decoding
 from streamweave_lab.jupyter.frames import summary_message
 from streamweave_lab.status import health
-from streamweave_lab.status.ending import Ending, ending, how_ended
+from streamweave_lab.status.ending import ShownEnding, ending, how_ended
 from streamweave_lab.status.explain import explain
 from streamweave_lab.testing.loop import run_virtual
 from tests.status.runs import all_of_them
@@ -103,7 +103,7 @@ def test_a_status_of_an_older_release_is_understood_by_its_texts(name: str, olde
 def test_what_an_older_release_says_only_in_its_texts_is_found_there(older: dict[str, Any]) -> None:
     assert read(older["held"]).bottleneck_edge == "n.out -> db.in"
     timed_out = ending(read(older["drain timed out"]))
-    assert isinstance(timed_out, Ending)
+    assert isinstance(timed_out, ShownEnding)
     assert timed_out.sentence == "5 items dropped, held by db after 0.1 s"
     refused = next(event for event in read(older["refused"]).events if event.event == "node.item_refused")
     assert refused.error == "ZeroDivisionError('division by zero')"

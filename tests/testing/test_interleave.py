@@ -11,7 +11,7 @@ from streamweave_lab.engine.core.runners.node import IDLE
 from streamweave_lab.testing import Witness, run_interleaved
 from streamweave_lab.testing.interleave import Interleaver, mark_runnable
 from streamweave_lab.testing.loop import run_virtual
-from streamweave_lab.testing.random_nodes import Grain, Lead, Refused, Version, Vertex, evaluate
+from streamweave_lab.testing.random_nodes import ExpectedFailure, Grain, NumberedConfig, Vertex, VertexEdge, evaluate
 from streamweave_lab.testing.strategies import Sketch
 from tests.messages import wording
 
@@ -88,25 +88,27 @@ def test_a_node_with_the_wrong_activity_is_an_error() -> None:
 
 
 def test_a_sketch_computes_the_results_of_its_graph() -> None:
-    lead = Lead("source", "out", "in", 1)
+    lead = VertexEdge("source", "out", "in", 1)
     grains = tuple(Grain(n, value) for n, value in enumerate([3, 10, 4]))
     sketch = Sketch(
         (
             Vertex("source", "source", grains=grains, times=(0.0, 1.0, 0.5)),
             Vertex("fail", "fail", leads=(lead,)),
-            Vertex("window", "window", leads=(Lead("fail", "out", "in", 1),), size=1.0),
-            Vertex("good", "sink", leads=(Lead("window", "out", "in", 1),)),
-            Vertex("late", "sink", leads=(Lead("window", "late", "in", 1), Lead("window", "error", "in", 1))),
-            Vertex("bad", "sink", leads=(Lead("fail", "error", "in", 1),)),
+            Vertex("window", "window", leads=(VertexEdge("fail", "out", "in", 1),), size=1.0),
+            Vertex("good", "sink", leads=(VertexEdge("window", "out", "in", 1),)),
+            Vertex(
+                "late", "sink", leads=(VertexEdge("window", "late", "in", 1), VertexEdge("window", "error", "in", 1))
+            ),
+            Vertex("bad", "sink", leads=(VertexEdge("fail", "error", "in", 1),)),
         )
     )
     expected = {
         "good": Counter([Grain(None, 3 * 31 + 1)]),  # the pane of 3, whose key is 1
         "late": Counter([grains[2]]),
-        "bad": Counter([Refused("fail", grains[1])]),
+        "bad": Counter([ExpectedFailure("fail", grains[1])]),
     }
     assert evaluate(sketch.vertices, {}) == sketch.expected() == expected
-    run = sketch.graph().run_to_end(Version())
+    run = sketch.graph().run_to_end(NumberedConfig())
     assert sketch.found(run) == expected
     assert sketch.positions(run) == {"source": 3}
     assert sketch.expected({"source": 1})["late"] == Counter()

@@ -23,7 +23,7 @@ from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.shard.tables import ShardLog, Wanted
 from streamweave_lab.cluster.virtual import VirtualShards
 from streamweave_lab.engine.core.snapshots import outer_state
-from streamweave_lab.engine.events.recording import RECORD_BYTES, Recording
+from streamweave_lab.engine.events.recording import RECORD_BYTES, RunRecording
 from streamweave_lab.engine.events.virtual_recording import VirtualRecording
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.loop_monitor import LoopMonitor
@@ -44,7 +44,7 @@ class Host:
     """What both kinds have in common. The verbs go to each run."""
 
     world: World
-    recording: Recording | None
+    recording: RunRecording | None
     runs: Iterable[sw.LocalRun]
 
     def status(self) -> sw.Status:
@@ -173,7 +173,7 @@ class OnShards(Host):
         coordinator.events.add("run.started", f"started with {SHARDS} shards")
         self.recording = coordinator.recording = self._begin_record(store)
 
-    def _begin_record(self, store: Disk) -> Recording:
+    def _begin_record(self, store: Disk) -> RunRecording:
         self._coordinator.store.take()
         self._coordinator.publish()
         recording = VirtualRecording(self._coordinator, attrgetter("status"))

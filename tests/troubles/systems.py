@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 import streamweave_lab as sw
-from streamweave_lab.connector_base.server import Server
+from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import MessageSource
 from tests.troubles.world import PARTITIONS, POLL_SECONDS, WORLD, Row, World
@@ -57,10 +57,10 @@ class _Reader(sw.SplitReader):
         return world.stream(self._topic).rows
 
 
-class Topic(MessageSource[Row, Server]):
+class Topic(MessageSource[Row, ServerSettings]):
     """A topic with partitions, on a broker that knows the backlog."""
 
-    _server_type = Server
+    _server_type = ServerSettings
     _lives_in_real_time = False
 
     def __init__(self, name: str, **options: Any) -> None:
@@ -114,10 +114,10 @@ class Table(sw.DestinationSink):
         return _Destination()
 
 
-class Publish(MessageSink[Server]):
+class Publish(MessageSink[ServerSettings]):
     """A topic that gets its rows at once."""
 
-    _server_type = Server
+    _server_type = ServerSettings
 
     def __init__(self, name: str) -> None:
         super().__init__(name, "memory://output")

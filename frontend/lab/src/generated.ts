@@ -1,7 +1,7 @@
 // Generated from Python by `python -m tests.typescript`. Do not edit.
 
 /** What the side panel shows of a run. */
-export interface Row {
+export interface PanelRow {
   key: string;
   name: string;
   /** What it shares with the runs that replace it. */
@@ -14,7 +14,7 @@ export interface Row {
   started: number | null;
   figures: Figure[];
   /** Extensions of earlier releases know the incidents by this name. */
-  findings: Incident[];
+  findings: PanelIncident[];
   note: string;
   verbs: ("pause" | "resume" | "suspend" | "drain" | "stop")[];
   late: DrainWarning | null;
@@ -28,7 +28,7 @@ export interface Figure {
 }
 
 /** An open incident, as the panel shows it. */
-export interface Incident {
+export interface PanelIncident {
   /** It stays the same while the figures in the text change, and if the incident soon returns. */
   id: string;
   title: string;

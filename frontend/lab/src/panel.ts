@@ -6,7 +6,7 @@ import { Widget } from "@lumino/widgets";
 import { button, element, icon, list, setText, type View } from "./dom.js";
 import { NOTIFY } from "./notify.js";
 import { QUICKSTART } from "./quickstart.js";
-import type { Figure, Incident, KernelRuns, Run, Runs, Verb } from "./runs.js";
+import type { Figure, KernelRuns, PanelIncident, Run, Runs, Verb } from "./runs.js";
 import { askKernel, messageOf } from "./server.js";
 import { OPEN, targetOf } from "./tab.js";
 import { leadTo, sessionOf } from "./whereabouts.js";
@@ -37,10 +37,10 @@ function figureView({ name }: Figure): View<Figure> {
   return { node, update };
 }
 
-function incidentView(): View<Incident> {
+function incidentView(): View<PanelIncident> {
   const [cause, sentence] = [element("summary", "cause"), element("p", "sentence")];
   const node = element("details", "incident", cause, sentence);
-  const update = ({ title, text, quiet = false }: Incident) => {
+  const update = ({ title, text, quiet = false }: PanelIncident) => {
     setText(cause, title);
     setText(sentence, text);
     node.toggleAttribute("data-quiet", quiet);

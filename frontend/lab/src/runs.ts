@@ -2,16 +2,16 @@
 
 import { Poll } from "@lumino/polling";
 import { Signal } from "@lumino/signaling";
-import type { Row } from "./generated.js";
+import type { PanelRow } from "./generated.js";
 import { messageOf, request } from "./server.js";
 
-export type { Figure, Incident } from "./generated.js";
-export type Verb = Row["verbs"][number];
-export type Tone = Row["tone"];
+export type { Figure, PanelIncident } from "./generated.js";
+export type Verb = PanelRow["verbs"][number];
+export type Tone = PanelRow["tone"];
 
 /** What an older package in the kernel does not give. */
 type Newer = "series" | "ended" | "started" | "figures" | "findings" | "late";
-export type Run = Omit<Row, Newer> & Partial<Pick<Row, Newer>>;
+export type Run = Omit<PanelRow, Newer> & Partial<Pick<PanelRow, Newer>>;
 
 export interface KernelRuns {
   id: string;

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from streamweave_lab.cli.bundle.secrets import secret_lines
 from streamweave_lab.cli.errors import LoadError
-from streamweave_lab.cli.load_graph import Spec, Target, blame_user_code
+from streamweave_lab.cli.load_graph import NamedGraph, Spec, blame_user_code
 from streamweave_lab.cli.notebook.runs import Runs, receiver
 from streamweave_lab.cli.notebook.statements import Statement
 from streamweave_lab.cli.notebook.texts import module_text
@@ -41,7 +41,7 @@ def starts_in_script(text: str) -> Iterator[str]:
             yield f"{place} with options, which the service does not get; give its settings with --config FILE"
 
 
-def app_text(target: Target, kind: type[Config], secrets: Secrets) -> str:
+def app_text(target: NamedGraph, kind: type[Config], secrets: Secrets) -> str:
     """Return the text of app.py. `kind` is the class of the configuration. Raises: LoadError."""
     module = target.module
     name = target.spec.name or next(name for name, value in vars(module).items() if value is target.value)
@@ -59,7 +59,7 @@ def app_text(target: Target, kind: type[Config], secrets: Secrets) -> str:
     return f"{text}\ngraph = {name}\n"
 
 
-def code_files(target: Target, app: str, modules: Mapping[str, SentModule], secrets: Secrets) -> dict[str, bytes]:
+def code_files(target: NamedGraph, app: str, modules: Mapping[str, SentModule], secrets: Secrets) -> dict[str, bytes]:
     """Return app.py and the modules, by their names in the bundle. Raises: ConfigError if one has a secret."""
     files = {
         name.replace(".", "/") + (".py" if module.folders is None else "/__init__.py"): module.text

@@ -23,7 +23,7 @@ from streamweave_lab.cli.bundle.secrets import known_secrets
 from streamweave_lab.cli.bundle.settings import config_text, passed_secrets
 from streamweave_lab.cli.bundle.uses import Uses, watching
 from streamweave_lab.cli.errors import LoadError
-from streamweave_lab.cli.load_graph import Target, blame_user_code, load
+from streamweave_lab.cli.load_graph import NamedGraph, blame_user_code, load
 from streamweave_lab.config.fields import leaves
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
@@ -96,7 +96,7 @@ def bundle_of(
     return data | files, manifest
 
 
-def _settings(target: Target, file: Path | None, class_name: str | None) -> tuple[type[Config], Config | None]:
+def _settings(target: NamedGraph, file: Path | None, class_name: str | None) -> tuple[type[Config], Config | None]:
     """Return the class and the settings: of `file`, of the notebook's start, or the defaults if there are enough."""
     with blame_user_code(target.spec):
         given = file or (target.excerpt.given_config() if target.excerpt else None)
@@ -114,7 +114,7 @@ def _settings(target: Target, file: Path | None, class_name: str | None) -> tupl
         return kind, None
 
 
-def _class_name(target: Target, kind: type[Config]) -> str | None:
+def _class_name(target: NamedGraph, kind: type[Config]) -> str | None:
     """Return the value of --config-class for a notebook's class. The notebook may have several, and start with any."""
     if not target.excerpt or kind.__module__.partition(".")[0] == PACKAGE:
         return None

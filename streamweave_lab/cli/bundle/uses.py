@@ -30,7 +30,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
 from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.masking.hiding import is_secret_variable
-from streamweave_lab.tracebacks.own_line import Owner, owner_of
+from streamweave_lab.tracebacks.own_line import CodeOwner, owner_of
 
 _OF_EACH_MACHINE = frozenset(("HOME", "HOSTNAME", "LANG", "PATH", "PWD", "PYTHONPATH", "TMPDIR", "USER"))
 _SYSTEM_FOLDERS = ("/dev", "/proc", "/sys", "/usr/lib", "/usr/share", "/etc/localtime", str(PACKAGE_FOLDER))
@@ -188,12 +188,12 @@ def watching(uses: Uses) -> Iterator[None]:
             is_set = name in list(self)  # `name in self` would call this method
             owner = None if _instruction_of_caller() in copiers else _owner_of_caller()
             is_secret = is_set and is_secret_variable(name, super().__getitem__(name))
-            if owner is Owner.USER or (owner is Owner.THIRD_PARTY and is_secret):
+            if owner is CodeOwner.USER or (owner is CodeOwner.THIRD_PARTY and is_secret):
                 uses.add_variable(name, is_required=is_set)
             return super().__getitem__(name)
 
         def __setitem__(self, name: str, value: str) -> None:
-            if _owner_of_caller() is Owner.USER:
+            if _owner_of_caller() is CodeOwner.USER:
                 uses.own_variables.add(name)
             super().__setitem__(name, value)
 
@@ -238,7 +238,7 @@ def _users_line() -> str:
         file = frame.f_code.co_filename
         if file.startswith("<frozen importlib") or frame.f_globals.get("__name__") in _OWN_READERS:
             return ""
-        if owner_of(file) is Owner.USER:
+        if owner_of(file) is CodeOwner.USER:
             return f"{Path(file).name}, line {line}"
     return ""
 
@@ -250,10 +250,10 @@ def _instruction_of_caller() -> object:
 
 
 def _is_source_of_library(file: str) -> bool:
-    return file.endswith(".py") and owner_of(file) is Owner.THIRD_PARTY and Path(file).is_file()
+    return file.endswith(".py") and owner_of(file) is CodeOwner.THIRD_PARTY and Path(file).is_file()
 
 
-def _owner_of_caller() -> Owner:
+def _owner_of_caller() -> CodeOwner:
     """Return whose code uses `os.environ`, directly or through a function such as `os.getenv`."""
     codes = (frame.f_code for frame, _ in walk_stack(sys._getframe(2)))
     forwarding = (
@@ -272,4 +272,4 @@ def _names_a_file(value: object) -> bool:
     if not isinstance(value, str | Path) or not os.path.isfile(value):  # noqa: PTH113 - that of Path raises for long texts
         return False
     is_of_system = any(map(Path(value).is_relative_to, _SYSTEM_FOLDERS))
-    return not is_of_system and owner_of(str(Path(value).absolute())) is Owner.USER
+    return not is_of_system and owner_of(str(Path(value).absolute())) is CodeOwner.USER

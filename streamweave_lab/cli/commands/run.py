@@ -45,7 +45,7 @@ from streamweave_lab.showing import how_many
 if TYPE_CHECKING:
     from rich.console import Console
 
-    from streamweave_lab.cli.load_graph import Target
+    from streamweave_lab.cli.load_graph import NamedGraph
     from streamweave_lab.cli.service.serving import Serving
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.ops.logs.logs import Log
@@ -58,7 +58,7 @@ if TYPE_CHECKING:
 
 
 def load_and_validate(
-    target: Target,
+    target: NamedGraph,
     file: Path | None,
     config_class: str | None,
     store: Store | None = None,

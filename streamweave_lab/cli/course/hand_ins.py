@@ -23,7 +23,7 @@ from streamweave_lab.jupyter.lab.copies import read
 _FEWEST_SHARED_LINES = 5
 
 
-class Step(NamedTuple):
+class CellToRun(NamedTuple):
     """A cell to run: one of the student's, or the course's check of an exercise."""
 
     place: str
@@ -38,7 +38,7 @@ class HandIn:
     path: Path
     """Its place below the folder of all hand-ins."""
     lesson: str = ""
-    steps: list[Step] = field(default_factory=list)
+    steps: list[CellToRun] = field(default_factory=list)
     verdicts: dict[int, Verdict | None] = field(default_factory=dict)
     """By the number of the exercise; None until its check has run."""
     notes: list[str] = field(default_factory=list)
@@ -78,7 +78,7 @@ def _with_checks(path: Path, cells: list[tuple[str, str]], lesson: Path) -> Hand
     """
     texts = [text for _, text in _cells(lesson)]
     places = [at for at, cell in enumerate(read(lesson)["cells"]) if has_tag(cell, "check")]
-    checks = {at: Step(f"the check of exercise {n}", texts[at], n) for n, at in enumerate(places, 1)}
+    checks = {at: CellToRun(f"the check of exercise {n}", texts[at], n) for n, at in enumerate(places, 1)}
     waiting = dict(checks)
     steps = []
     for number, (kind, text) in enumerate(cells, 1):
@@ -87,7 +87,7 @@ def _with_checks(path: Path, cells: list[tuple[str, str]], lesson: Path) -> Hand
         if place in checks:
             steps.append(checks[place])
         elif kind == "code":
-            steps.append(Step(f"cell {number}", without_installs(text)))
+            steps.append(CellToRun(f"cell {number}", without_installs(text)))
     without_repeats = [step for step, _ in groupby([*steps, *checks.values()])]
     notes = [f"{check.place} was changed or deleted" for check in checks.values() if ("code", check.code) not in cells]
     return HandIn(path, lesson.stem, without_repeats, dict.fromkeys(range(1, len(checks) + 1)), notes)

@@ -23,7 +23,7 @@ from nbclient import NotebookClient
 from nbclient.exceptions import DeadKernelError
 from nbformat.v4 import new_code_cell, new_notebook
 
-from streamweave_lab.cli.course.hand_ins import HandIn, Step
+from streamweave_lab.cli.course.hand_ins import CellToRun, HandIn
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.examples.exercises import Verdict
 from streamweave_lab.showing import cut_to
@@ -117,7 +117,7 @@ class Sitting:
                 if verdict.is_solved or verdicts[step.exercise] is None:  # later cells may have reused its names
                     verdicts[step.exercise] = verdict
 
-    async def _check(self, step: Step, file: Path) -> Verdict:
+    async def _check(self, step: CellToRun, file: Path) -> Verdict:
         for code in (_BEFORE_CHECK, step.code, _AFTER_CHECK.format(file=str(file))):
             if error := await self._client.error_of(code):
                 return Verdict(False, f"It raised {error}")

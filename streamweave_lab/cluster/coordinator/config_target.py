@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from streamweave_lab.cluster.coordinator import handover
 from streamweave_lab.cluster.messages import pack
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.reconfigure.target import Applied, Proposal, Refused, why_not_now
+from streamweave_lab.engine.reconfigure.target import Applied, Proposal, RefusedProposal, why_not_now
 from streamweave_lab.engine.reconfigure.tune_nodes import only_tunes
-from streamweave_lab.engine.reconfigure.verify import Health, Work
+from streamweave_lab.engine.reconfigure.verify import HealthReading, NodeWork
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.status.condition import reasons_of
@@ -40,7 +40,7 @@ class ShardsTarget:
         self.stored: Proposal | None = None
         """The last proposal that is in the store, or on its way there."""
 
-    async def apply(self, proposal: Proposal) -> Applied | Refused:
+    async def apply(self, proposal: Proposal) -> Applied | RefusedProposal:
         """Order a version, and wait until all shards that run have taken it or one has refused it.
 
         A proposal that `undoes_harm` undoes a refused version, so it goes ahead even if a call hangs or the store
@@ -51,10 +51,10 @@ class ShardsTarget:
         number = proposal.version
         notes: list[str] = []
         if reasons := tuple(why_not_now(cluster.lifecycle.state)):
-            return Refused(reasons)
+            return RefusedProposal(reasons)
         has_barrier = not only_tunes(cluster.config, proposal.config)
         if has_barrier and not proposal.undoes_harm and (hangs := hanging_calls(cluster.status)):
-            return Refused(hangs)
+            return RefusedProposal(hangs)
         await cluster.copy_before_edit()
         before, self.stored = self.stored, proposal
         try:  # the store comes first, because a shard that starts without a coordinator reads it there
@@ -62,12 +62,12 @@ class ShardsTarget:
         except StateError as error:
             if not proposal.undoes_harm:
                 self.stored = before
-                return Refused((str(error),))
+                return RefusedProposal((str(error),))
             notes.append(f"the store still has the refused version: {error}")  # the orders reach every shard anyway
         cluster.order(config_version=number, config=pack(proposal.config), verify=proposal.verify)
         await cluster.until(partial(self._is_decided, has_barrier=has_barrier), _ACKNOWLEDGE_SECONDS)
         if cluster.lifecycle.over:
-            return Refused((f"the run ended before every shard had taken version {number}",))
+            return RefusedProposal((f"the run ended before every shard had taken version {number}",))
         lagging_shards = [
             str(shard.number) for shard in cluster.roster.working() if shard.answer.acknowledged != number
         ]
@@ -83,7 +83,7 @@ class ShardsTarget:
         cluster = self._cluster
         cluster.order(config_version=cluster.reloads.version, config=pack(cluster.config), verify=0.0)
 
-    def health(self) -> Health:
+    def health(self) -> HealthReading:
         """Return each node's counters, summed over all shards, and the reasons why the run is not ready."""
         status = self._cluster.status
         nodes = {}
@@ -92,9 +92,9 @@ class ShardsTarget:
             if node.resting_seconds is not None:  # it waits for a restart that is not counted yet
                 restarts += 1
             batch = int(status.tunable.get(node.name, {}).get("batch") or 1)
-            work = Work(item_count(node), node.errors, restarts, (node.failed_attempts or 0) * batch)
+            work = NodeWork(item_count(node), node.errors, restarts, (node.failed_attempts or 0) * batch)
             nodes[node.name] = work.with_signals(declared_facts(self._cluster.plan.graph[node.name]), vars(node))
-        return Health(nodes, tuple(each.without_item for each in reasons_of(status)))
+        return HealthReading(nodes, tuple(each.without_item for each in reasons_of(status)))
 
     def refusals(self) -> tuple[str, ...]:
         """Return the reasons of the first shard that has refused the ordered version; () if none has."""

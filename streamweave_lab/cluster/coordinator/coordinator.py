@@ -4,7 +4,7 @@ A *shard* is a copy of the graph that handles a part of the keys, and saves its 
 *commit*. The coordinator runs in the user's process, behind `ClusterRun`. `live` is its whole life:
 
 1. Connect to the workers, take the store's lease, and have every shard open its nodes (starting.py).
-2. Repeat one *round*: send the `Orders` (the wanted state) to every worker, note the answers in the `Roster`, and
+2. Repeat one *round*: send the `ShardOrders` (the wanted state) to every worker, note the answers in the `Roster`, and
    repair what differs. Slow work runs next to the rounds as named tasks, called *chores*.
 3. Once all shards are prepared, switch the store to this run and let them begin.
 4. When all have ended, release the store and make the last Status (`_end`).
@@ -39,7 +39,7 @@ from streamweave_lab.cluster.coordinator.peers import Peers
 from streamweave_lab.cluster.coordinator.placement import fixed_shards
 from streamweave_lab.cluster.coordinator.roster import MISSING_SECONDS, RESTART_SECONDS, KnownShard, Roster
 from streamweave_lab.cluster.coordinator.store_access import StoreAccess
-from streamweave_lab.cluster.messages import Job, Orders, WorkerAnswer, pack_job
+from streamweave_lab.cluster.messages import Job, ShardOrders, WorkerAnswer, pack_job
 from streamweave_lab.cluster.resuming import backups
 from streamweave_lab.cluster.resuming.before_edit import copy_newest
 from streamweave_lab.cluster.resuming.beginning import Beginning
@@ -48,7 +48,7 @@ from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.checkpoints.edit_keeper import AHEAD_SECONDS, EditKeeper
 from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.events.event_log import Events
-from streamweave_lab.engine.events.recording import Recording
+from streamweave_lab.engine.events.recording import RunRecording
 from streamweave_lab.engine.events.trends import TrendWatch, warn_of_no_matches
 from streamweave_lab.engine.execution_parts import Reloads
 from streamweave_lab.engine.lifecycle import Lifecycle, State
@@ -112,7 +112,7 @@ class Coordinator:
         self.lifecycle.move(State.STARTING, "start")
         self.events = Events(self.name, SYSTEM_CLOCK, job.plan.graph.redact, self.secrets, self.lifecycle.lock)
         self.roster = Roster(self.events)
-        self.orders = Orders(number=1)
+        self.orders = ShardOrders(number=1)
         self.run_number = 0
         """Counts the starts of this graph in its store; 0 until the store has been asked."""
         self.error: Exception | None = None
@@ -139,7 +139,7 @@ class Coordinator:
         self._has_warned_of_late_drain = False
         self._meter = ProgressMeter()
         self.trends = TrendWatch(job.plan.graph, self.events)
-        self.recording: Recording | None = None
+        self.recording: RunRecording | None = None
         self._record_bytes = 0
         self.edit_keeper: EditKeeper | None = None
         """Keeps the state before edits. None unless the store is the user's."""
@@ -282,7 +282,7 @@ class Coordinator:
         self.has_adopted = self._are_ends_stored = False
         self.lifecycle.state = State.STARTING  # no verb may make this move
         self.role = "standby" if self.may_stand_by else "coordinator"
-        self.orders, self.intent, self.run_number, self.deadline = Orders(number=1), Intent(), 0, inf
+        self.orders, self.intent, self.run_number, self.deadline = ShardOrders(number=1), Intent(), 0, inf
         self.config_target.stored = self.peers.leader = None
         self.beginning = self.beginning.again()
         self.changes.begin_again(self.unpacked_job.config, self.reloads.version + 1)
@@ -319,7 +319,7 @@ class Coordinator:
         """Record the combined Status in at most `limit` bytes of the store. Call this before `live`."""
         self._record_bytes = limit
         me = ref(self)  # weak, so that the recording does not keep an ended run alive
-        self.recording = Recording(self, attrgetter("status"), loop)
+        self.recording = RunRecording(self, attrgetter("status"), loop)
         self.recording.keep_in(self.store.unchecked, limit, lambda: (run := me()) is not None and run._has_lease())
 
     def keep_before_edits(self, loop: asyncio.AbstractEventLoop, limit: int) -> None:

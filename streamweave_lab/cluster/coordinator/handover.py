@@ -1,4 +1,4 @@
-"""Keep in the store all that another coordinator needs to continue a run: the `Handover`.
+"""Keep in the store all that another coordinator needs to continue a run: the `RunHandover`.
 
 The coordinator writes it with each order, and in the same transaction the row that shards read when they start without
 a coordinator. It also compares the stored one with its own regularly. That makes up for a write that has failed, and
@@ -42,7 +42,7 @@ class Intent(BaseModel):
     """Whether a signal to the coordinator's process has asked for the `ending`."""
 
 
-class Handover(BaseModel):
+class RunHandover(BaseModel):
     """How a run stands. It has no secrets."""
 
     run: int
@@ -76,9 +76,9 @@ def digest_of(job: Job, packed: PackedJob) -> str:
     return sha256(repr(whole).encode()).hexdigest()[:16]
 
 
-def of_run(cluster: Coordinator) -> Handover:
+def of_run(cluster: Coordinator) -> RunHandover:
     """Return how the run of a coordinator stands now."""
-    return Handover(
+    return RunHandover(
         run=cluster.run_number,
         shards=cluster.plan.shards,
         job=cluster.job.origin,
@@ -89,7 +89,7 @@ def of_run(cluster: Coordinator) -> Handover:
     )
 
 
-def write(log: ShardLog, handover: Handover) -> None:
+def write(log: ShardLog, handover: RunHandover) -> None:
     """Store a handover. Raises: StateError."""
     config = handover.changes.present.entry
     with log.store.transaction(alone=False) as db:
@@ -104,12 +104,12 @@ def make_board(log: ShardLog) -> None:
         db.execute(SCHEMA)
 
 
-def read(log: ShardLog) -> Handover | None:
+def read(log: ShardLog) -> RunHandover | None:
     """Return the handover of the newest run; None if that run has left none. Raises: StateError."""
     with log.store.reading() as db:
         record, text = log.record_in(db), read_notes(db, log.graph).get(HANDOVER)
     try:
-        handover = Handover.model_validate(json.loads(text or ""))
+        handover = RunHandover.model_validate(json.loads(text or ""))
     except ValueError:  # it is missing or damaged, and the shards can still start from their commits
         return None
     if record is None or record.run != handover.run:
@@ -129,7 +129,7 @@ async def keep_current(cluster: Coordinator) -> None:
     raise LostBeginningError(f"{cluster.job.store} has gone back to a time before this run began, so it begins again")
 
 
-def _write_if_other(log: ShardLog, handover: Handover) -> bool:
+def _write_if_other(log: ShardLog, handover: RunHandover) -> bool:
     """Store a handover unless it is there. Return whether the store knows that its run has begun."""
     with log.store.reading() as db:
         record, text = log.record_in(db), read_notes(db, log.graph).get(HANDOVER)

@@ -17,7 +17,7 @@ from math import inf
 from typing import Any, Protocol
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.messages import Admission, Orders, PackedJob, StoreLink, WorkerAnswer
+from streamweave_lab.cluster.messages import Admission, PackedJob, ShardOrders, StoreLink, WorkerAnswer
 from streamweave_lab.cluster.shard.config import ANSWER_SECONDS
 from streamweave_lab.cluster.worker import admit, heartbeat
 from streamweave_lab.engine.events.event_log import Events
@@ -172,7 +172,7 @@ class Heartbeats:
         member.is_loaded = admission.is_loaded
         self._note_pause(member, admission.is_paused)
 
-    async def beat(self, orders: Orders) -> None:
+    async def beat(self, orders: ShardOrders) -> None:
         """Send the orders to every worker that owes no answer, and wait briefly for the answers."""
         calls = []
         for member in self.members.values():
@@ -197,7 +197,7 @@ class Heartbeats:
                 self.gone.remove(next((each for each in self.gone if each.name == member.name), self.gone[-1]))
             self._events.add("worker.joined", f"worker {member.name} has joined", subject=member.name)
 
-    async def _send_heartbeat(self, member: Member, orders: Orders) -> None:
+    async def _send_heartbeat(self, member: Member, orders: ShardOrders) -> None:
         member.asked_at = member.asked_at or SYSTEM_CLOCK.now()
         with suppress(RemoteError):  # the worker then counts as silent
             answer = await self._workers.call(

@@ -14,7 +14,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.board import NOTE_SECONDS, Presence, read_notes, write_note
+from streamweave_lab.cluster.board import NOTE_SECONDS, ProcessNote, read_notes, write_note
 from streamweave_lab.cluster.coordinator.roster import MISSING_SECONDS
 from streamweave_lab.cluster.messages import machine
 from streamweave_lab.errors import StateError, UnreachableError
@@ -37,7 +37,7 @@ class _Notes:
     """The notes of processes in one place. Time counts in looks, so that an outage of the reader blames nobody."""
 
     def __init__(self) -> None:
-        self.by_name: dict[str, Presence] = {}
+        self.by_name: dict[str, ProcessNote] = {}
         self.appeared: dict[str, int] = {}
         self.changed: dict[str, int] = {}
         """By name: the number of the look that found the note new. The first look, 0, also finds those of the dead."""
@@ -47,7 +47,7 @@ class _Notes:
     def update(self, texts: Mapping[str, str]) -> None:
         self._look += 1
         self._looked_at = SYSTEM_CLOCK.now()
-        notes = {name: Presence.model_validate_json(text) for name, text in texts.items() if ":" in name}
+        notes = {name: ProcessNote.model_validate_json(text) for name, text in texts.items() if ":" in name}
         self.appeared = {name: self.appeared.get(name, self._look) for name in notes}
         self.changed = {n: self.changed[n] if note == self.by_name.get(n) else self._look for n, note in notes.items()}
         self.by_name = notes
@@ -82,7 +82,7 @@ class Peers:
         self._cluster.begin_chore("notes in the store", self._watch_store)
         self._cluster.begin_chore("notes at the scheduler", self._watch_scheduler)
 
-    def coordinators(self) -> dict[str, Presence]:
+    def coordinators(self) -> dict[str, ProcessNote]:
         """Return the newest note of each other coordinator or standby, dead or alive."""
         return {
             name: max(note, self._at_scheduler.by_name.get(name, note), key=lambda each: each.written_at)
@@ -90,7 +90,7 @@ class Peers:
             if note.role != "worker" and name != self._name
         }
 
-    def living(self) -> dict[str, Presence]:
+    def living(self) -> dict[str, ProcessNote]:
         """Return those of the `coordinators` that are heard in either place."""
         others = self.coordinators().items()
         return {name: note for name, note in others if self._in_store.hears(name) or self._at_scheduler.hears(name)}
@@ -120,7 +120,7 @@ class Peers:
                 self._exchange({self._name: None})
 
     def _workers(self) -> Iterator[PartStatus]:
-        heartbeats, note = self._cluster.heartbeats, Presence(role="worker")
+        heartbeats, note = self._cluster.heartbeats, ProcessNote(role="worker")
         for member in (*heartbeats.members.values(), *heartbeats.gone):
             if not member.is_admitted:
                 continue
@@ -141,9 +141,9 @@ class Peers:
             return False
         return name not in living and notes.changed[name] <= newest
 
-    def _own_note(self) -> Presence:
+    def _own_note(self) -> ProcessNote:
         cluster = self._cluster
-        return Presence(
+        return ProcessNote(
             role=cluster.role, url=self.url, term=cluster.store.term, reaches_scheduler=cluster.reaches_scheduler
         )
 
@@ -152,7 +152,7 @@ class Peers:
         while True:
             notes = self._in_store.by_name
             workers = {member.name for member in (*cluster.heartbeats.members.values(), *cluster.heartbeats.gone)}
-            changes: dict[str, Presence | None] = {}
+            changes: dict[str, ProcessNote | None] = {}
             if cluster.role == "coordinator":
                 for name in notes.keys() - workers - {self._name}:
                     is_needless = notes[name].role == "worker" or self._is_replaced(name)
@@ -164,7 +164,7 @@ class Peers:
                 self._in_store.update(await cluster.store.call(self._exchange, changes))
             await asyncio.sleep(NOTE_SECONDS)
 
-    def _exchange(self, changes: Mapping[str, Presence | None]) -> dict[str, str]:
+    def _exchange(self, changes: Mapping[str, ProcessNote | None]) -> dict[str, str]:
         store, graph = self._cluster.store.unchecked, self._cluster.name
         with impatiently(), store.transaction(alone=False) if changes else store.reading() as db:
             for name, note in changes.items():
@@ -181,5 +181,5 @@ class Peers:
             await asyncio.sleep(NOTE_SECONDS)
 
 
-def _part(note: Presence, name: str, store: bool | None, scheduler: bool | None) -> PartStatus:
+def _part(note: ProcessNote, name: str, store: bool | None, scheduler: bool | None) -> PartStatus:
     return PartStatus(role=note.role, name=name, url=note.url, reaches_store=store, reaches_scheduler=scheduler)

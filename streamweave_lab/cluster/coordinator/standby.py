@@ -1,8 +1,9 @@
 """Pass a run from one coordinator to another. The store decides: the process that has its lease leads.
 
-A *standby* waits until it gets the lease. It then *adopts* the shards as they run, with the help of the `Handover` in
-the store. If its code differs, or the run has ended, it starts the shards anew from their commits, as any resume does.
-A coordinator that has lost the lease is *deposed*. The store refuses its writes, and the workers know its job no more.
+A *standby* waits until it gets the lease. It then *adopts* the shards as they run, with the help of the `RunHandover`
+in the store. If its code differs, or the run has ended, it starts the shards anew from their commits, as any resume
+does. A coordinator that has lost the lease is *deposed*. The store refuses its writes, and the workers know its job no
+more.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator import handover
-from streamweave_lab.cluster.coordinator.handover import Handover, Intent
+from streamweave_lab.cluster.coordinator.handover import Intent, RunHandover
 from streamweave_lab.cluster.coordinator.roster import KnownShard
 from streamweave_lab.cluster.messages import ShardAnswer, pack
 from streamweave_lab.cluster.plan.spread import plan_spread
@@ -34,7 +35,7 @@ _GIVE_WAY_SECONDS = 8.0
 """A coordinator gives way once it has lacked the scheduler for so long while a standby has had it."""
 
 
-async def wait_for_turn(cluster: Coordinator) -> Handover | None:
+async def wait_for_turn(cluster: Coordinator) -> RunHandover | None:
     """Stand by until this process has the lease, or is to end. Return how a run stood that ended meanwhile."""
     cluster.peers.watch()
     cluster.begin_chore("scheduler", partial(_watch_scheduler, cluster))
@@ -46,7 +47,7 @@ async def wait_for_turn(cluster: Coordinator) -> Handover | None:
             cluster.events.add("coordinator.standing_by", f"standing by for the coordinator {held.holder}")
             cluster.peers.leader = held.holder
         if held is None:
-            last: Handover | None = await cluster.store.insist(_read_handover, cluster)
+            last: RunHandover | None = await cluster.store.insist(_read_handover, cluster)
             ended = last if last is not None and last.has_ended and last != at_first else None
             if ended is not None and not ended.wants_restart:
                 cluster.events.add("coordinator.not_needed", "the coordinator has ended the run, so its standby ends")
@@ -71,7 +72,7 @@ async def _watch_scheduler(cluster: Coordinator) -> None:
         await asyncio.sleep(_POLL_SECONDS)
 
 
-def _read_handover(cluster: Coordinator) -> Handover | None:
+def _read_handover(cluster: Coordinator) -> RunHandover | None:
     try:
         return handover.read(cluster.log)
     except StateError as error:
@@ -80,7 +81,7 @@ def _read_handover(cluster: Coordinator) -> Handover | None:
         return None  # no coordinator has made the tables yet
 
 
-async def take_over(cluster: Coordinator, left: Handover | None, ended: Handover | None) -> bool:
+async def take_over(cluster: Coordinator, left: RunHandover | None, ended: RunHandover | None) -> bool:
     """Continue with what the user has asked of the earlier coordinator. Return whether its shards were adopted.
 
     `left` is its handover, and `ended` the result of `wait_for_turn`.
@@ -112,7 +113,7 @@ def _read_configuration_again(cluster: Coordinator) -> None:
         cluster.events.add("config.rejected", message, level="warning")
 
 
-async def _adopt(cluster: Coordinator, left: Handover) -> bool:
+async def _adopt(cluster: Coordinator, left: RunHandover) -> bool:
     """Continue the run that `left` describes, without restarting its shards. Return False if that is not possible."""
     try:
         if left.code != cluster.code_digest or cluster.beginning.asked_shards not in (None, left.shards):

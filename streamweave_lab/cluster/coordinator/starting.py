@@ -30,7 +30,7 @@ _VERIFY_SECONDS = 300.0
 
 
 async def prepare(
-    cluster: Coordinator, make_room: Callable[[], Awaitable[None]], ended: handover.Handover | None
+    cluster: Coordinator, make_room: Callable[[], Awaitable[None]], ended: handover.RunHandover | None
 ) -> None:
     """Adopt the running shards, or have new ones open their nodes. A standby has the lease already."""
     if not cluster.may_stand_by:
@@ -87,7 +87,7 @@ async def _check(cluster: Coordinator) -> None:
         raise UnreachableError(f"the Dask scheduler at {cluster.workers.address} has no workers{but}; start some first")
 
 
-async def _open_shards(cluster: Coordinator, left: handover.Handover | None) -> None:
+async def _open_shards(cluster: Coordinator, left: handover.RunHandover | None) -> None:
     """Have every shard open its nodes and check its sinks. The state in the store stays as it is."""
     # Now that this run has the lease, the other workers load it too.
     await cluster.heartbeats.admit_all(has_store=True)

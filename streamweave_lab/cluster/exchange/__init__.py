@@ -7,23 +7,23 @@ and its position is part of the receiver's checkpoint. So nothing is lost or dou
 Read `send.py` first.
 """
 
-from streamweave_lab.cluster.exchange.blocks import Block, End, Entry, exchange_name
-from streamweave_lab.cluster.exchange.flow_control import Route
-from streamweave_lab.cluster.exchange.outgoing import Outgoing, Reading
+from streamweave_lab.cluster.exchange.blocks import Entry, ExchangeBlock, SenderEnd, exchange_name
+from streamweave_lab.cluster.exchange.flow_control import ShardRoute
+from streamweave_lab.cluster.exchange.outgoing import Outgoing, ReceiverProgress
 from streamweave_lab.cluster.exchange.receive import Blocks, Marks, Receive, wake_receives
 from streamweave_lab.cluster.exchange.send import Send
 
 __all__ = [
-    "Block",
     "Blocks",
-    "End",
     "Entry",
+    "ExchangeBlock",
     "Marks",
     "Outgoing",
-    "Reading",
     "Receive",
-    "Route",
+    "ReceiverProgress",
     "Send",
+    "SenderEnd",
+    "ShardRoute",
     "exchange_name",
     "wake_receives",
 ]

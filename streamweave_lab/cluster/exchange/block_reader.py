@@ -24,8 +24,8 @@ from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.exchange import Reading, wake_receives
-from streamweave_lab.cluster.exchange.blocks import Block, decode_entries
+from streamweave_lab.cluster.exchange import ReceiverProgress, wake_receives
+from streamweave_lab.cluster.exchange.blocks import ExchangeBlock, decode_entries
 from streamweave_lab.cluster.exchange.flow import BACKLOG_ITEMS
 from streamweave_lab.cluster.exchange.split_progress import SplitProgress
 from streamweave_lab.cluster.shard.commit import Unread, readings_from
@@ -99,7 +99,7 @@ class Listing:
         self.commits = {name: int(number) for _, _, name, number, _ in last}
         self.progress = {int(shard): _progress_in(text) for shard, *_, text in last}
 
-    def readings(self, shard: int, watched: Collection[str]) -> dict[str, Reading]:
+    def readings(self, shard: int, watched: Collection[str]) -> dict[str, ReceiverProgress]:
         """Return by edge how far this shard's blocks have been read; on `watched` edges, those of all senders."""
         unread = (each for each in self._unread if each.sender == shard or each.edge in watched)
         return readings_from(unread, self._stopped, shard)
@@ -119,7 +119,7 @@ class ShardBlocks:
 
     def __init__(self, shard: int) -> None:
         self.shard = shard
-        self.waiting: dict[str, deque[tuple[int, Block, int]]] = {}
+        self.waiting: dict[str, deque[tuple[int, ExchangeBlock, int]]] = {}
         """By edge: the sending shard, its block, and the number of items in that."""
         self.fetched: dict[tuple[str, int], int] = {}
         """By edge and sender: the number of the last block that was read from the database."""
@@ -138,7 +138,7 @@ class ShardBlocks:
         self._loop = asyncio.get_running_loop()
         self._is_wakeup_scheduled = False
 
-    def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, Block]]:
+    def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, ExchangeBlock]]:
         """Return the blocks that have come on an edge since the last call, in order, each with its sender.
 
         `after` has, by sender, the number of the last block that the shard has already. `receiver` is unused, because
@@ -152,7 +152,7 @@ class ShardBlocks:
             return ()
         return [waiting.popleft()[:2] for _ in range(len(waiting))]
 
-    def put(self, listed: _ListedBlock, block: Block) -> None:
+    def put(self, listed: _ListedBlock, block: ExchangeBlock) -> None:
         """Add a block. From the thread that reads."""
         self.waiting[listed.edge].append((listed.sender, block, listed.items))
         self.fetched[listed.edge, listed.sender] = block.number
@@ -327,7 +327,7 @@ def _deliver(blocks: ShardBlocks, listed: _ListedBlock, data: bytes) -> None:
     """Decode a block into the inbox. After one has failed, deliver no more, because the shard must not skip it."""
     if blocks.error is None:
         try:
-            blocks.put(listed, Block(listed.number, decode_entries(data)))
+            blocks.put(listed, ExchangeBlock(listed.number, decode_entries(data)))
         except user_failure() as error:
             why = error if isinstance(error, StateError) else f"they cause a {type(error).__name__}"
             blocks.error = StateError(

@@ -29,12 +29,12 @@ from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.state.codec.objects import REMEDY, NotStorableError, path_to
-from streamweave_lab.state.codec.values import Writer
+from streamweave_lab.state.codec.values import ValueWriter
 
 _READERS_OF_ITEMS: dict[str, Any] = {"table": rows_from, "texts": JoinedTexts}
 
 
-class End(NamedTuple):
+class SenderEnd(NamedTuple):
     """Nothing more comes from the sender in this run. A later run that continues it may send again."""
 
     run: int
@@ -46,7 +46,7 @@ class Example(NamedTuple):
     item: Any
 
 
-class Carried(NamedTuple):
+class CarriedWatermarks(NamedTuple):
     """The watermark before each item of the batch that is the next entry. They never go back."""
 
     watermarks: list[float]
@@ -64,11 +64,11 @@ class ReadAt(NamedTuple):
     """When the item was read that has caused the first watermark; empty if none has."""
 
 
-Entry = Batch | Watermark | End | Example | Carried | ReadAt
+Entry = Batch | Watermark | SenderEnd | Example | CarriedWatermarks | ReadAt
 """A part of a block."""
 
 
-class Block(NamedTuple):
+class ExchangeBlock(NamedTuple):
     """Items and watermarks from one shard for another, which are published together."""
 
     number: int
@@ -91,7 +91,7 @@ def exchange_name(edge: Edge) -> str:
 def carried_by(entries: Sequence[Entry], index: int) -> list[float]:
     """Return the watermarks before the items of an entry; none unless it is a batch that has them."""
     before = entries[index - 1] if index else None
-    return before.watermarks if isinstance(before, Carried) else []
+    return before.watermarks if isinstance(before, CarriedWatermarks) else []
 
 
 def encode_entries(entries: Sequence[Entry], *, any_class: bool = False) -> bytes:
@@ -117,7 +117,7 @@ def decode_entries(data: bytes) -> tuple[Entry, ...]:
 
 def _describe_unsendable_item(entries: Sequence[Entry], any_class: bool) -> str | None:
     """Return what is wrong with the first item that cannot be encoded."""
-    writer = Writer(any_class=any_class)
+    writer = ValueWriter(any_class=any_class)
     examples = [entry.item for entry in entries if isinstance(entry, Example)]
     for item in examples + [item for entry in entries if isinstance(entry, Batch) for item in entry.items]:
         try:
@@ -152,11 +152,11 @@ def _batch_as_list(items: Any, times: Any) -> list[Any]:
 def _entry_as_list(entry: Entry) -> list[Any]:
     if isinstance(entry, Batch):
         return _batch_as_list(entry.items, entry.times)
-    if isinstance(entry, End):
+    if isinstance(entry, SenderEnd):
         return [entry.run, "end", None]
-    if isinstance(entry, Example):  # earlier releases take it for the End of another run, and so ignore it
+    if isinstance(entry, Example):  # earlier releases take it for the SenderEnd of another run, and so ignore it
         return [None, "example", entry.item]
-    if isinstance(entry, Carried):  # they ignore this one too
+    if isinstance(entry, CarriedWatermarks):  # they ignore this one too
         return [None, "watermarks", _storable(entry.watermarks)]
     if isinstance(entry, ReadAt):  # and this one
         return [None, "read at", [*entry]]
@@ -177,5 +177,5 @@ def _entry_from_list(*parts: Any) -> Entry:
     if parts[1] == "read at":
         return ReadAt(*parts[2])
     if parts[1] == "watermarks":
-        return Carried(parts[2])
-    return Example(parts[2]) if parts[1] == "example" else End(parts[0])
+        return CarriedWatermarks(parts[2])
+    return Example(parts[2]) if parts[1] == "example" else SenderEnd(parts[0])

@@ -5,7 +5,7 @@ the limit is about as many items as the receivers read in a few seconds. Each `S
 
 - `Allowance` is the limit itself, which it adapts to the measured speed of the receivers.
 - `Credit` is a lower bound for it from the coordinator, which knows the speed of all nodes.
-- `Passage` counts an item as read only when it has also passed the later edges between shards.
+- `FlowPassage` counts an item as read only when it has also passed the later edges between shards.
 
 Items travel in numbered blocks, and a block counts as read only after a commit (checkpoint) of its receiver.
 """
@@ -87,9 +87,9 @@ class Allowance:
     """
 
     def __init__(self, min_items: int, *, by_passage: bool) -> None:
-        """With `by_passage`, what counts as read is what a `Passage` reports."""
+        """With `by_passage`, what counts as read is what a `FlowPassage` reports."""
         self._by_passage = by_passage
-        # A Passage also counts items that most receivers have read, which take no memory any more.
+        # A FlowPassage also counts items that most receivers have read, which take no memory any more.
         self._max_items = 4 * MOST_IN_FLIGHT if by_passage else MOST_IN_FLIGHT
         self._read_at = 0.0
         """When `learn` last saw a block arrive, or a block left while none was in flight."""
@@ -130,7 +130,7 @@ class Allowance:
         items = round_items((read - arrived.read) * seconds / travel_seconds)
         self._read_at = now
         if self._by_passage:
-            # A Passage reports old items together with new ones, which would look like a burst of speed. So spread them
+            # A FlowPassage reports old items with new ones, which would look like a burst of speed. So spread them
             # over the time since the previous report, and at most double the number that was in flight.
             seconds_since_report = max(travel_seconds, now - arrived.read_at)
             was_in_flight = arrived.sent - arrived.read
@@ -146,7 +146,7 @@ Unread = Mapping[tuple[str, int], tuple[int, int]]
 """By edge and sender: the numbers of the oldest and the newest block that some receiver has not read."""
 
 
-class Passage:
+class FlowPassage:
     """Finds how many of a sender's items have passed all edges between shards that lie ahead of them.
 
     Counting what each receiver has read is not enough: items pile up before the slowest receiver, or on a later edge.

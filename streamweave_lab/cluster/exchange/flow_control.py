@@ -10,7 +10,7 @@ from collections.abc import Callable
 from math import ceil, inf, isfinite
 from typing import NamedTuple
 
-from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, Allowance, Credit, Passage
+from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, Allowance, Credit, FlowPassage
 from streamweave_lab.cluster.exchange.outgoing import NOTHING_SENT, Outgoing
 
 _FLIGHT_SECONDS = 1.5
@@ -46,7 +46,7 @@ _MAX_UNPUBLISHED_BLOCKS = 1000
 """The most blocks that may wait for a commit, for each receiver. No other limit counts blocks without items."""
 
 
-class Route(NamedTuple):
+class ShardRoute(NamedTuple):
     """Describes the edge on which one shard sends, and what lies behind it."""
 
     shard: int
@@ -68,7 +68,9 @@ class Route(NamedTuple):
 class FlowControl:
     """Counts the items that one shard has in flight on one edge, and limits them."""
 
-    def __init__(self, edge: str, outgoing: Outgoing, route: Route, receivers: int, now: Callable[[], float]) -> None:
+    def __init__(
+        self, edge: str, outgoing: Outgoing, route: ShardRoute, receivers: int, now: Callable[[], float]
+    ) -> None:
         self.is_full = False
         """Whether as many items are in flight as the receivers can read in a short time."""
         self._edge = edge
@@ -83,7 +85,7 @@ class FlowControl:
         """How far the watermark has moved since the first."""
         minimum = ceil((route.capacity or FEWEST_ITEMS) / route.senders)
         self._allowance = Allowance(minimum, by_passage=route.capacity is None)
-        self._passage = Passage(route.later_hops) if route.capacity is None else None
+        self._passage = FlowPassage(route.later_hops) if route.capacity is None else None
         """Without a fixed capacity: counts an item as read only when it has passed the later edges too."""
         self._credit = Credit(self._outgoing.allowances.get(self._edge, 0))
         """The coordinator's estimate: how many `items` may safely be in flight, and whether a later node `is_slow`.
@@ -92,7 +94,7 @@ class FlowControl:
         """
         self._allowance.raise_to_credit(self._credit.items)
         self._learned_from: tuple[object, float] | None = None
-        """The inputs from which the Passage last learned. It need not learn again until they change."""
+        """The inputs from which the FlowPassage last learned. It need not learn again until they change."""
         self._limit_lead(self._credit)
 
     def add(self, items: int) -> None:
@@ -206,7 +208,7 @@ class FlowControl:
         return self._unsealed_items + self._outgoing.waiting(self._edge) + self._outgoing.reading(self._edge).unread
 
     def _in_flight(self) -> int:
-        """Return how many items are unread; with a Passage, also those that are still on later edges."""
+        """Return how many items are unread; with a FlowPassage, also those that are still on later edges."""
         unread = self._unread()
         if self._passage is None:
             return unread
@@ -215,7 +217,7 @@ class FlowControl:
             not_passed //= 2
         return max(unread, not_passed)
 
-    def _count_passed(self, passage: Passage) -> int:
+    def _count_passed(self, passage: FlowPassage) -> int:
         """Return how many items have passed all edges between shards, as of the last readings."""
         # A commit replaces the readings before it drops its blocks, so in this order no block is missed.
         unpublished = self._outgoing.first_unpublished(self._edge)

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any, Protocol, TypeVar
 
-from streamweave_lab.cluster.exchange.blocks import Carried, Entry
+from streamweave_lab.cluster.exchange.blocks import CarriedWatermarks, Entry
 from streamweave_lab.cluster.exchange.texts import SEPARATOR, JoinedTexts
 from streamweave_lab.graph.batch import Batch, Watermark
 
@@ -38,7 +38,7 @@ class RowPile:
         """Yield each receiver that has items, with their entries."""
         for shard, items in self._items_by_shard().items():
             if self._watermarks:
-                yield shard, Carried(self._watermarks[shard])
+                yield shard, CarriedWatermarks(self._watermarks[shard])
             yield shard, Batch(items, self._times.get(shard))
 
     def _items_by_shard(self) -> dict[int, Any]:

@@ -16,12 +16,12 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import NamedTuple
 
-from streamweave_lab.cluster.exchange.blocks import Block, Entry, encode_entries
+from streamweave_lab.cluster.exchange.blocks import Entry, ExchangeBlock, encode_entries
 from streamweave_lab.cluster.exchange.flow import Credit
 
 
 @dataclass(frozen=True)
-class Reading:
+class ReceiverProgress:
     """How far the receivers of an edge have come with what one shard has sent, as of its last commit or later."""
 
     unread: int = 0
@@ -36,7 +36,7 @@ class Reading:
     """
 
 
-NOTHING_SENT = Reading()
+NOTHING_SENT = ReceiverProgress()
 
 
 class _SealedBlocks(NamedTuple):
@@ -44,7 +44,7 @@ class _SealedBlocks(NamedTuple):
 
     number: int
     items: int
-    blocks: dict[int, Block]
+    blocks: dict[int, ExchangeBlock]
     """By receiver."""
 
 
@@ -57,7 +57,7 @@ class Outgoing:
     def __init__(self, run: int = 1, encode: Callable[[Sequence[Entry]], bytes] = encode_entries) -> None:
         self.run = run
         """The number of the present run of the graph."""
-        self.readings: dict[str, Reading] = {}
+        self.readings: dict[str, ReceiverProgress] = {}
         """By edge. Replace it as a whole at each commit, before `drop`. The Pacer also does so between commits."""
         self.later_edges: set[str] = set()
         """The edges between shards after one without a fixed capacity. Their `readings` list all senders' blocks."""
@@ -98,22 +98,24 @@ class Outgoing:
             self._edges_with_items.add(edge)
             self.wake_pacer()
 
-    def reading(self, edge: str) -> Reading:
+    def reading(self, edge: str) -> ReceiverProgress:
         """Return how far the receivers of an edge have come."""
         return self.readings.get(edge, NOTHING_SENT)
 
     def seal(self, edge: str, number: int, entries: Mapping[int, Sequence[Entry]]) -> None:
         """Add a block for each receiver that has entries."""
         blocks = {
-            receiver: Block(number, tuple(own_entries)) for receiver, own_entries in entries.items() if own_entries
+            receiver: ExchangeBlock(number, tuple(own_entries))
+            for receiver, own_entries in entries.items()
+            if own_entries
         }
         sealed = _SealedBlocks(number, sum(block.items for block in blocks.values()), blocks)
         with self._sealed_lock:
             self._sealed[edge] = (*self._sealed.get(edge, ()), sealed)
 
-    def up_to(self, edge: str, number: int) -> list[tuple[int, Block]]:
+    def up_to(self, edge: str, number: int) -> list[tuple[int, ExchangeBlock]]:
         """Return (receiver, encoded block) for the blocks up to a number. Raises: StateError."""
-        blocks: list[tuple[int, Block]] = []
+        blocks: list[tuple[int, ExchangeBlock]] = []
         for sealed in self._sealed.get(edge, ()):
             if sealed.number <= number:
                 for receiver, block in sealed.blocks.items():

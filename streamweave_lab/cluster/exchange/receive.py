@@ -1,9 +1,9 @@
 """Receive: the receiving end of an edge between shards. To the shard that runs it, it is an ordinary source.
 
-Each sending shard publishes numbered blocks, whose entries are batches, watermarks, and at last an End. A watermark is
-the sender's promise that no item with an earlier event time follows. A Receive takes the senders in turn, a block at a
-time, and merges their watermarks into one: its frontier is the lowest promise of the senders that still count. Items
-that carry their watermarks, as timers need it, are merged in the order of those.
+Each sending shard publishes numbered blocks, whose entries are batches, watermarks, and at last a SenderEnd. A
+watermark is the sender's promise that no item with an earlier event time follows. A Receive takes the senders in turn,
+a block at a time, and merges their watermarks into one: its frontier is the lowest promise of the senders that still
+count. Items that carry their watermarks, as timers need it, are merged in the order of those.
 
 Its snapshot has the exact position in each sender's blocks, so a resumed shard reads every item once.
 """
@@ -18,12 +18,19 @@ from math import inf
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
-from streamweave_lab.cluster.exchange.blocks import Block, Carried, End, Example, ReadAt, carried_by
+from streamweave_lab.cluster.exchange.blocks import (
+    CarriedWatermarks,
+    Example,
+    ExchangeBlock,
+    ReadAt,
+    SenderEnd,
+    carried_by,
+)
 from streamweave_lab.cluster.exchange.order_watch import OrderRisk, OrderWatch
 from streamweave_lab.cluster.exchange.split_progress import SplitProgress
 from streamweave_lab.graph.batch import Batch, Watermark, all_behind
 from streamweave_lab.graph.items.moments import Moments, Stay, joined, part_of, thinned
-from streamweave_lab.graph.on_columns import GivesColumns, Wanted, as_rows
+from streamweave_lab.graph.on_columns import GivesColumns, WantedColumns, as_rows
 from streamweave_lab.graph.port import In
 from streamweave_lab.graph.source import END, Poll, Source, Wait
 from streamweave_lab.status.losses import SHARD_ORDER
@@ -47,7 +54,7 @@ class Blocks(Protocol):
     progress: dict[int, SplitProgress]
     """By shard: how far it has read its splits, as it has last published."""
 
-    def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, Block]]:
+    def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, ExchangeBlock]]:
         """Return blocks with their senders, in order. `after` has, by sender, the number of the last block fetched."""
 
 
@@ -61,7 +68,7 @@ class _Sender:
         """How many entries of the next block were read whole."""
         self.items = 0
         """How many items of the entry after those were read."""
-        self.waiting: deque[Block] = deque()
+        self.waiting: deque[ExchangeBlock] = deque()
         """The blocks that were fetched, and not yet read whole."""
         self.promised = -inf
         """The sender's newest watermark."""
@@ -129,13 +136,13 @@ class Receive(Source[Any], GivesColumns):
         self._sender_shards = senders
         self._receiver = receiver
         self._run = run
-        """The number of the present run of the graph. The End of an earlier run does not count."""
+        """The number of the present run of the graph. The SenderEnd of an earlier run does not count."""
         self._marks = marks
 
     def _is_table(self) -> bool:
         return False  # so no note says that it gives rows
 
-    def _why_rows(self, wanted: Wanted) -> str | None:
+    def _why_rows(self, wanted: WantedColumns) -> str | None:
         return self.fields if isinstance(self.fields, str) else None
 
     def opened(self) -> None:
@@ -238,8 +245,8 @@ class Receive(Source[Any], GivesColumns):
             self._give_example_to_join(entry.item)
         elif isinstance(entry, ReadAt):
             self._note_moments(sender, entry)
-        elif not isinstance(entry, Carried):
-            if isinstance(entry, End):
+        elif not isinstance(entry, CarriedWatermarks):
+            if isinstance(entry, SenderEnd):
                 sender.over = entry.run == self._run
             elif entry.time is None:
                 sender.is_idle = True

@@ -21,8 +21,8 @@ from itertools import compress
 from math import inf, isfinite
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.cluster.exchange.blocks import End, Example, ReadAt
-from streamweave_lab.cluster.exchange.flow_control import FlowControl, Route
+from streamweave_lab.cluster.exchange.blocks import Example, ReadAt, SenderEnd
+from streamweave_lab.cluster.exchange.flow_control import FlowControl, ShardRoute
 from streamweave_lab.cluster.exchange.lane import Lane, RowPile, TextPile
 from streamweave_lab.cluster.exchange.outgoing import Outgoing
 from streamweave_lab.cluster.exchange.texts import are_texts
@@ -71,7 +71,7 @@ class Send(Sink[Any], TakesColumns):
         receivers: Sequence[int],
         shards_of: SampledKeys | None,
         granularity: float | None,
-        route: Route,
+        route: ShardRoute,
     ) -> None:
         """`shards_of` gives the receiver of each item; None if there is only one.
 
@@ -195,7 +195,7 @@ class Send(Sink[Any], TakesColumns):
     def finished(self) -> None:
         """Tell every receiver that nothing follows from this shard."""
         self._place_watermark()
-        self._lane.add_to_all(End(self._outgoing.run))
+        self._lane.add_to_all(SenderEnd(self._outgoing.run))
 
     def closed(self) -> None:
         """Wait for the receivers no longer."""

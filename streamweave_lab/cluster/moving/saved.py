@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import NamedTuple
 
-from streamweave_lab.cluster.exchange.blocks import Block
+from streamweave_lab.cluster.exchange.blocks import ExchangeBlock
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.made_with import MARK, marks_of
@@ -37,7 +37,7 @@ class UnreadBlock(NamedTuple):
     edge: str
     sender: int
     receiver: int
-    block: Block
+    block: ExchangeBlock
 
 
 @dataclass(frozen=True)

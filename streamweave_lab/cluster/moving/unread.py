@@ -18,7 +18,7 @@ from math import inf
 from operator import attrgetter
 from typing import Any, NamedTuple, cast
 
-from streamweave_lab.cluster.exchange.blocks import Block, carried_by
+from streamweave_lab.cluster.exchange.blocks import ExchangeBlock, carried_by
 from streamweave_lab.cluster.moving.marks import edge_of_channel
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.saved import SavedRun
@@ -200,7 +200,9 @@ def _unread_items(saved: SavedRun, edge: str) -> Iterator[_Item]:
         yield from _items_of_blocks(blocks, position, watermark, sender)
 
 
-def _items_of_blocks(blocks: list[Block], position: _ReadPosition, watermark: float, sender: int) -> Iterator[_Item]:
+def _items_of_blocks(
+    blocks: list[ExchangeBlock], position: _ReadPosition, watermark: float, sender: int
+) -> Iterator[_Item]:
     """Yield the items of one sender's blocks from `position` on, where `watermark` holds."""
     unfinished = [block for block in sorted(blocks, key=attrgetter("number")) if block.number > position.finished_block]
     entries = [entry for block in unfinished for entry in block.entries]

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan
 
 
-class _StandIn(Sink[Any], TakesColumns):
+class _SendStandIn(Sink[Any], TakesColumns):
     """Takes the place of a Send, so that one ColumnPlan says what those of all shards will."""
 
     fields: frozenset[str] | str
@@ -38,7 +38,7 @@ def fields_sent(plan: SpreadPlan, exchange: EdgePlan) -> frozenset[str] | str:
     nodes = [copy(node) for node in plan.graph]  # a ColumnPlan changes its sources
     edges = [each.edge for each in plan.edges if each.how == "local"]
     for each in plan.exchanged:
-        nodes.append(end := _StandIn(exchange_name(each.edge)))
+        nodes.append(end := _SendStandIn(exchange_name(each.edge)))
         end.fields = _fields_wanted(plan, each)
         edges.append(Edge(each.edge.source, end.in_))
     has_columns = exchange_name(exchange.edge) in ColumnPlan(nodes, edges, "store").on_columns

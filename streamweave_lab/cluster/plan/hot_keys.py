@@ -55,7 +55,7 @@ class _Key(NamedTuple):
     """The name of its type, if keys of that type cannot be told apart, and so all go to one shard."""
 
 
-class Summary(NamedTuple):
+class SenderSummary(NamedTuple):
     """Where the recent items of one sender went. Shares are from 0 to 1."""
 
     node: str
@@ -85,7 +85,7 @@ class SampledKeys(ShardFinder):
         """Counted from the start of the next batch."""
         self._estimated_items = 0
         self._samples_taken = 0
-        self._summary: tuple[int, Summary] | None = None
+        self._summary: tuple[int, SenderSummary] | None = None
         """A cache: `_samples_taken` at the time of the last summary, and that summary."""
 
     def __call__(self, items: list[Any]) -> list[int]:
@@ -107,7 +107,7 @@ class SampledKeys(ShardFinder):
             self._next_sample_index += 1 + int(self._random() * (2 * gap - 1))  # `gap` on average
         self._next_sample_index -= count
 
-    def summary(self, texts: ItemTexts, *, is_last: bool) -> Summary:
+    def summary(self, texts: ItemTexts, *, is_last: bool) -> SenderSummary:
         """Return where the recent items went. The answer may be a little old, unless `is_last`. From any thread."""
         if self._summary is not None:
             taken_then, summary = self._summary
@@ -117,7 +117,7 @@ class SampledKeys(ShardFinder):
         self._summary = self._samples_taken, self._summarise(texts)
         return self._summary[1]
 
-    def _summarise(self, texts: ItemTexts) -> Summary:
+    def _summarise(self, texts: ItemTexts) -> SenderSummary:
         shards = defaultdict[int, int](int)
         weights = defaultdict[tuple[int, str], int](int)
         keys = {}
@@ -131,7 +131,7 @@ class SampledKeys(ShardFinder):
             for (shard, text), weight in weights.items()
             if weight >= _LISTED_SHARE * total
         }
-        return Summary(self._node, {shard: n / total for shard, n in shards.items()}, listed, len(keys))
+        return SenderSummary(self._node, {shard: n / total for shard, n in shards.items()}, listed, len(keys))
 
 
 def _describe_key(shard: int, text: str, key: Any, node: str, texts: ItemTexts) -> _Key:
@@ -146,7 +146,7 @@ def _describe_key(shard: int, text: str, key: Any, node: str, texts: ItemTexts) 
     return _Key(shard, crc32(text.encode("utf-8", "surrogatepass")), None if undivided else shown, undivided)
 
 
-def summaries_of(run: LocalRun | None) -> dict[str, Summary]:
+def summaries_of(run: LocalRun | None) -> dict[str, SenderSummary]:
     """Return the summaries of one shard, by the name of the node that sends. From any thread."""
     if run is None:
         return {}
@@ -159,10 +159,10 @@ def summaries_of(run: LocalRun | None) -> dict[str, Summary]:
 
 
 def hot_shards(
-    plan: SpreadPlan, statuses: Mapping[int, Status], summaries: Mapping[int, Mapping[str, Summary]]
+    plan: SpreadPlan, statuses: Mapping[int, Status], summaries: Mapping[int, Mapping[str, SenderSummary]]
 ) -> tuple[HotShard, ...]:
     """Return the hottest shard of each node that has one. Both mappings are by sending shard."""
-    senders: dict[str, list[tuple[int, Summary]]] = defaultdict(list)
+    senders: dict[str, list[tuple[int, SenderSummary]]] = defaultdict(list)
     for shard, status in statuses.items():
         for node in status.nodes:
             if (summary := summaries[shard].get(node.name)) is not None and summary.shards:
@@ -170,7 +170,7 @@ def hot_shards(
     return tuple(hot for name in plan.graph.nodes if name in senders for hot in _hot(name, senders[name], plan.shards))
 
 
-def _hot(node: str, senders: list[tuple[int, Summary]], shards: int) -> Iterator[HotShard]:
+def _hot(node: str, senders: list[tuple[int, SenderSummary]], shards: int) -> Iterator[HotShard]:
     """Yield the node's hottest shard, if it is hot. `senders` has each sender's number of items, and its summary."""
     total = sum(items for items, _ in senders)
     if total < _MIN_ITEMS_TO_JUDGE:

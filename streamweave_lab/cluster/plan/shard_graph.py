@@ -16,7 +16,7 @@ from functools import partial
 from math import inf
 from typing import Any, NamedTuple, cast
 
-from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, Send, exchange_name
+from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Send, ShardRoute, exchange_name
 from streamweave_lab.cluster.exchange.lead import Lead
 from streamweave_lab.cluster.plan.columns_between import carries_watermarks, fields_sent, waits_until_end_of
 from streamweave_lab.cluster.plan.hot_keys import SampledKeys
@@ -89,7 +89,7 @@ def graph_of_shard(
         if source in own_nodes:
             fixed_capacity = DEFAULT_CAPACITY if isinstance(fields, str) else _COLUMNS_CAPACITY
             default_capacity = None if adapts else fixed_capacity
-            route = Route(shard, senders=len(plan.places[source]), capacity=edge.capacity or default_capacity)
+            route = ShardRoute(shard, senders=len(plan.places[source]), capacity=edge.capacity or default_capacity)
             route = route._replace(has_columns=not isinstance(fields, str))
             # Only a shard with a source can hold items back; others pass on what they get.
             if route.capacity is None and has_source:
@@ -128,7 +128,7 @@ def graph_of_shard(
 
 
 def _make_send(
-    plan: SpreadPlan, exchange: EdgePlan, route: Route, outgoing: Outgoing, granularity: float | None
+    plan: SpreadPlan, exchange: EdgePlan, route: ShardRoute, outgoing: Outgoing, granularity: float | None
 ) -> Send:
     edge = exchange.edge
     target = edge.target.node.name

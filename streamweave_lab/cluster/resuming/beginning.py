@@ -27,11 +27,11 @@ from streamweave_lab.cluster.resuming.trial import try_nodes
 from streamweave_lab.cluster.resuming.upgrade import prepare_upgrade, take_over_state
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.reconfigure.lasting import Carried, carry
+from streamweave_lab.engine.reconfigure.lasting import CarriedConfig, carry
 from streamweave_lab.engine.resuming.asking import NOT_ASKED, note_forgotten
 from streamweave_lab.engine.resuming.changed_config import config_differs
 from streamweave_lab.engine.resuming.changed_nodes import compare_nodes
-from streamweave_lab.engine.resuming.going_back import Effect, WayBack
+from streamweave_lab.engine.resuming.going_back import ResumeEffect, WayBack
 from streamweave_lab.engine.resuming.resume import ResumeChoice
 from streamweave_lab.engine.starting.begin_sinks import fresh_start_warning
 from streamweave_lab.graph.graph import Graph
@@ -74,7 +74,7 @@ class Beginning:
         self._is_staged = False
         self._way_back: WayBack | None = None
         """Set if the run goes back to a savepoint."""
-        self._effects: tuple[Effect, ...] = ()
+        self._effects: tuple[ResumeEffect, ...] = ()
         """Warnings about single nodes, such as a sink that may write rows twice."""
         self._answers = NOT_ASKED
         """What the sources have said of their items, if rows may have been written after the state."""
@@ -154,7 +154,7 @@ class Beginning:
             self._answers = upgrade.answers
         self._damaged = upgrade.before.passed_over
 
-    def carried(self, graph: Graph) -> Carried:
+    def carried(self, graph: Graph) -> CarriedConfig:
         """Return the configuration with the values that last from the earlier run.
 
         Before `keep_in_place` or `move` this is a forecast, from the last commits of shards alone.

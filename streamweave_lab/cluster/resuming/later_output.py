@@ -38,7 +38,7 @@ from streamweave_lab.engine.resuming.asking import (
     check_rollback,
     failing_at_gaps,
 )
-from streamweave_lab.engine.resuming.going_back import Effect, fate_of_keyed_rows, sources_without_replay
+from streamweave_lab.engine.resuming.going_back import ResumeEffect, fate_of_keyed_rows, sources_without_replay
 from streamweave_lab.engine.resuming.stored_state import WholeState, decoded_snapshot
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.changes.edges import changes_into
@@ -90,7 +90,7 @@ def ask_after_lost_commits(store: Store, graph: Graph, config: Config | None) ->
 
 def settle_later_output(
     store: Store | None, resumed: WholeState, graph: Graph, plan: SpreadPlan | None, moved: SavedRun, answers: Answers
-) -> tuple[SavedRun, tuple[Effect, ...]]:
+) -> tuple[SavedRun, tuple[ResumeEffect, ...]]:
     """Return `moved` with states that make the sinks deal with their later rows, and a sentence for each sink.
 
     `moved` is the `resumed` state after it was converted for the shards of `plan`, or for one loop if that is None.
@@ -114,7 +114,7 @@ def settle_later_output(
             snapshot = snapshots.get(shard, {}).get(sink.name)
             if snapshot is not None:
                 snapshots[shard][sink.name] = replace(snapshot, state=state, version=sink.state_version)
-        effects.append(Effect(sink.name, "sink.going_back", f"{sink.name} {fate}"))
+        effects.append(ResumeEffect(sink.name, "sink.going_back", f"{sink.name} {fate}"))
     return replace(moved, snapshots=snapshots), tuple(effects)
 
 

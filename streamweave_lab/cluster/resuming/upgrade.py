@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from streamweave_lab.cluster.exchange.blocks import Block, decode_entries
+from streamweave_lab.cluster.exchange.blocks import ExchangeBlock, decode_entries
 from streamweave_lab.cluster.moving import SavedRun, UnreadBlock, dropped_items, misplaced_nodes, move_state
 from streamweave_lab.cluster.moving.unread import lacking_fields
 from streamweave_lab.cluster.plan.spread import SpreadPlan
@@ -23,7 +23,7 @@ from streamweave_lab.engine.checkpoints.writer import Cut
 from streamweave_lab.engine.core.snapshots.made_with import check_made_with
 from streamweave_lab.engine.resuming.asking import Answers
 from streamweave_lab.engine.resuming.changed_nodes import NodeChanges, bequeathed, compare_nodes
-from streamweave_lab.engine.resuming.going_back import Effect, WayBack, plan_way_back
+from streamweave_lab.engine.resuming.going_back import ResumeEffect, WayBack, plan_way_back
 from streamweave_lab.engine.resuming.other_kinds import describe_kind_changes, without_foreign_states
 from streamweave_lab.engine.resuming.resume import (
     ResumeChoice,
@@ -54,7 +54,7 @@ class Upgrade:
     """What the sources have said of their items since the state."""
     way_back: WayBack | None = None
     """Set if the run goes back to a savepoint (a named state). The effects on sinks are then here, not in `effects`."""
-    effects: tuple[Effect, ...] = ()
+    effects: tuple[ResumeEffect, ...] = ()
     """What happens to output that was written after the state, and to state that cannot follow its keys."""
 
     @property
@@ -133,7 +133,7 @@ def prepare_upgrade(
     # Sinks may have written rows after this state was saved.
     after, sink_effects = settle_later_output(store, state, graph, plan, moved, answers)
     warnings = tuple(_warn_of_changed_keys(node) for node in misplaced_nodes(saved, graph))
-    warnings += tuple(Effect(node, "data.rows_lack_fields", sentence) for node, sentence, _ in lacking)
+    warnings += tuple(ResumeEffect(node, "data.rows_lack_fields", sentence) for node, sentence, _ in lacking)
     if store is None or state.savepoint is None:
         return Upgrade(state, saved, after, changes, answers, effects=sink_effects + warnings)
 
@@ -204,7 +204,7 @@ def _decode(state: WholeState, graph: Graph, *, allow_changed: bool) -> SavedRun
     blocks = []
     for stored in head.blocks:
         try:
-            block = Block(stored.number, decode_entries(stored.data))
+            block = ExchangeBlock(stored.number, decode_entries(stored.data))
         except StateError as error:
             raise StateError(
                 f"the items from shard {stored.sender} on {stored.edge} cannot be read: {error}"
@@ -215,13 +215,13 @@ def _decode(state: WholeState, graph: Graph, *, allow_changed: bool) -> SavedRun
     return SavedRun(head.layout, head.shards, snapshots, blocks)
 
 
-def _warn_of_changed_keys(node: str) -> Effect:
+def _warn_of_changed_keys(node: str) -> ResumeEffect:
     sentence = (
         f"{node} has another key function, and its state stays on the shards where it is, because "
         f"only its own class knows how it is divided; a key that has changed starts without state; state that a "
         f"KeyedStep or PerKey keeps moves with its keys"
     )
-    return Effect(node, "node.keys_may_differ", sentence)
+    return ResumeEffect(node, "node.keys_may_differ", sentence)
 
 
 def _describe_place(shards: int) -> str:

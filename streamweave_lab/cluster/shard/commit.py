@@ -17,7 +17,7 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import nullcontext, suppress
 from typing import NamedTuple
 
-from streamweave_lab.cluster.exchange import Reading
+from streamweave_lab.cluster.exchange import ReceiverProgress
 from streamweave_lab.cluster.exchange.split_progress import SplitProgress
 from streamweave_lab.cluster.shard.lineage import WENT_BACK, Lineage, lost_in
 from streamweave_lab.cluster.shard.writer import Commit, StaleShardError
@@ -58,7 +58,7 @@ class Unread(NamedTuple):
 
 def commit_in(
     store: TransactionalStore, graph: str, shard: int, epoch: int, commit: Commit
-) -> tuple[Info, dict[str, Reading]]:
+) -> tuple[Info, dict[str, ReceiverProgress]]:
     """Save a shard's checkpoint, publish its blocks and delete those that it has read, all in one transaction.
 
     Returns: the checkpoint's entry in the store, and by edge how far other shards have read this shard's blocks.
@@ -132,7 +132,9 @@ def publish_progress(store: TransactionalStore, copy: str, number: int, progress
         )
 
 
-def readings_from(unread: Iterable[Unread], stopped: Iterable[tuple[str, int]], shard: int) -> dict[str, Reading]:
+def readings_from(
+    unread: Iterable[Unread], stopped: Iterable[tuple[str, int]], shard: int
+) -> dict[str, ReceiverProgress]:
     """Summarize by edge what is still unread: the items that `shard` has sent, and the block numbers of each sender.
 
     `stopped` has pairs of an edge and a receiver that needs no more items on it.
@@ -148,12 +150,14 @@ def readings_from(unread: Iterable[Unread], stopped: Iterable[tuple[str, int]], 
             own_unread_items[edge] = int(items)
     stopped_by_edge = grouped(stopped)
     return {
-        edge: Reading(own_unread_items.get(edge, 0), frozenset(stopped_by_edge.get(edge, ())), blocks.get(edge, {}))
+        edge: ReceiverProgress(
+            own_unread_items.get(edge, 0), frozenset(stopped_by_edge.get(edge, ())), blocks.get(edge, {})
+        )
         for edge in (*blocks, *stopped_by_edge)
     }
 
 
-def _query_readings(db: Database, graph: str, shard: int, watched: Collection[str]) -> dict[str, Reading]:
+def _query_readings(db: Database, graph: str, shard: int, watched: Collection[str]) -> dict[str, ReceiverProgress]:
     """Return how far the blocks of `shard` have been read; on the `watched` edges, the blocks of all senders."""
     unread = db.execute(_SELECT_UNREAD.format(" OR edge = ?" * len(watched)), (graph, shard, *watched)).fetchall()
     stopped = db.execute("SELECT edge, receiver FROM streamweave_stopped WHERE graph = ?", (graph,)).fetchall()

@@ -1,8 +1,8 @@
 """The configuration of one shard: which version it starts with, and whether it accepts or refuses a new one.
 
-The coordinator sends each new version to all workers in its `Orders`. `HostedShard` calls `choose` before it starts a
-run of the shard, `follow` when new orders come, and `is_to_blame` when the run has ended. It reports `acknowledged` and
-`refusal` to the coordinator, which takes the version back on all shards if one has refused it.
+The coordinator sends each new version to all workers in its `ShardOrders`. `HostedShard` calls `choose` before it
+starts a run of the shard, `follow` when new orders come, and `is_to_blame` when the run has ended. It reports
+`acknowledged` and `refusal` to the coordinator, which takes the version back on all shards if one has refused it.
 
 A run that was started without a configuration has versions too: it gets a configuration when a node is first tuned.
 """
@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.messages import Orders
+from streamweave_lab.cluster.messages import ShardOrders
 from streamweave_lab.cluster.shard.tables import ClusterRecord
 from streamweave_lab.config.history import Version, restore_version
 from streamweave_lab.config.model import Config, NoSettings
@@ -58,7 +58,7 @@ class ShardConfig:
         """Whether the run has failed while it switched to a new version."""
         self._apply_tasks: set[asyncio.Task[None]] = set()
 
-    def choose(self, record: ClusterRecord, orders: Orders, ordered_config: Config | None) -> None:
+    def choose(self, record: ClusterRecord, orders: ShardOrders, ordered_config: Config | None) -> None:
         """Set `config` for a start: the newest of the store's `record` and the orders, unless the shard refused it."""
         stored_version = record.config_version
         has_refused_newest = self.refusal and self.acknowledged >= max(stored_version, orders.config_version)
@@ -83,7 +83,7 @@ class ShardConfig:
             )
             self.config, _notes = restore_version(present, stored, old_config=None)
 
-    def follow(self, run: LocalRun, orders: Orders, ordered_config: Config | None) -> None:
+    def follow(self, run: LocalRun, orders: ShardOrders, ordered_config: Config | None) -> None:
         """Begin to apply the configuration of the orders, if it is new."""
         # `version` is ahead of the orders if `choose` took it from the store.
         if orders.config_version > self._requested_version and orders.config_version >= self.version:
@@ -92,7 +92,7 @@ class ShardConfig:
             self._apply_tasks.add(task)
             task.add_done_callback(self._apply_tasks.discard)
 
-    async def is_to_blame(self, run: LocalRun, orders: Orders) -> bool:
+    async def is_to_blame(self, run: LocalRun, orders: ShardOrders) -> bool:
         """Return whether an ended run has failed with a new version. The shard then refuses it, and starts again."""
         await asyncio.gather(*self._apply_tasks)
         fallback = self._fallback
@@ -110,7 +110,7 @@ class ShardConfig:
         return True
 
     async def _apply(
-        self, run: LocalRun, orders: Orders, config: Config | None, earlier: tuple[asyncio.Task[None], ...]
+        self, run: LocalRun, orders: ShardOrders, config: Config | None, earlier: tuple[asyncio.Task[None], ...]
     ) -> None:
         """Switch the run to the version in `orders` after the `earlier` switches, and note the outcome."""
         await asyncio.gather(*earlier)  # else `run.config` may be about to change
@@ -139,7 +139,7 @@ class ShardConfig:
         self.acknowledged = orders.config_version
 
 
-async def until_acknowledged(shards: Sequence[ShardConfig], orders: Orders) -> None:
+async def until_acknowledged(shards: Sequence[ShardConfig], orders: ShardOrders) -> None:
     """Wait briefly until shards have taken or refused the version in the orders. On any event loop.
 
     A worker answers the heartbeat only after this. Describing its shards again and again would slow their switch.

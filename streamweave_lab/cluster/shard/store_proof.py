@@ -11,7 +11,7 @@ from threading import Event, Thread
 from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.board import NOTE_SECONDS, Presence, write_note
+from streamweave_lab.cluster.board import NOTE_SECONDS, ProcessNote, write_note
 from streamweave_lab.cluster.messages import StoreLink, machine
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter
 from streamweave_lab.errors import StateError
@@ -70,7 +70,7 @@ class StoreProof:
                 self._write_note()
 
     def _write_note(self) -> None:
-        note = Presence(role="worker")
+        note = ProcessNote(role="worker")
         self._writing_since = SYSTEM_CLOCK.now()
         try:
             with self._host.store.transaction(alone=False) as db:

@@ -23,7 +23,7 @@ from typing import Any, Literal
 from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.exchange import Reading
+from streamweave_lab.cluster.exchange import ReceiverProgress
 from streamweave_lab.cluster.moving import layout_of
 from streamweave_lab.cluster.plan.shard_graph import shard_name
 from streamweave_lab.cluster.plan.spread import SpreadPlan
@@ -314,7 +314,7 @@ class ShardLog:
             ).fetchone()
         return row is not None
 
-    def commit(self, shard: int, epoch: int, commit: Commit) -> tuple[Info, dict[str, Reading]]:
+    def commit(self, shard: int, epoch: int, commit: Commit) -> tuple[Info, dict[str, ReceiverProgress]]:
         """Save a shard's checkpoint and publish its blocks, both or neither. Raises: StaleShardError, StateError."""
         return commit_in(self.store, self.graph, shard, epoch, commit)
 

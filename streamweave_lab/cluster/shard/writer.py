@@ -17,8 +17,8 @@ from typing import NamedTuple, Protocol, cast
 from weakref import ref
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.exchange import Outgoing, Reading, Send
-from streamweave_lab.cluster.exchange.blocks import Block
+from streamweave_lab.cluster.exchange import Outgoing, ReceiverProgress, Send
+from streamweave_lab.cluster.exchange.blocks import ExchangeBlock
 from streamweave_lab.cluster.exchange.split_progress import SplitProgress, split_progress_of
 from streamweave_lab.cluster.shard.lineage import Lineage
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, Cut
@@ -45,7 +45,7 @@ class Commit(NamedTuple):
     """All that a shard commits at once."""
 
     cut: Cut
-    blocks: Sequence[tuple[str, int, Block]] = ()
+    blocks: Sequence[tuple[str, int, ExchangeBlock]] = ()
     """The blocks that it has sent: edge, receiving shard, and block."""
     read: Sequence[tuple[str, int, int]] = ()
     """Edge, sender, and the number of the last block that it has read from that sender. These blocks are deleted."""
@@ -68,7 +68,7 @@ class Commit(NamedTuple):
 class CommitLog(Protocol):
     """The commits of all shards of a graph."""
 
-    def commit(self, shard: int, epoch: int, commit: Commit) -> tuple[Info, dict[str, Reading]]:
+    def commit(self, shard: int, epoch: int, commit: Commit) -> tuple[Info, dict[str, ReceiverProgress]]:
         """Save the snapshots and publish the blocks, both or neither. Return how far others have read, by edge.
 
         Raises: StaleShardError if the shard was taken over; StateError if it cannot be written.

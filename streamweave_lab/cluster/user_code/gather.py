@@ -22,7 +22,7 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 from warnings import catch_warnings
 
-from streamweave_lab.engine.profiling.sources import Source, own_sources
+from streamweave_lab.engine.profiling.sources import SourceText, own_sources
 from streamweave_lab.graph.code.instructions import instructions_of, with_inner
 from streamweave_lab.graph.code.origins import is_installed
 from streamweave_lab.graph.graph import Graph
@@ -53,7 +53,7 @@ class UserCode:
     modules: dict[str, SentModule] = field(default_factory=dict, repr=False)
     installed: dict[str, str] = field(default_factory=dict)
     """The digests of installed packages, by name."""
-    sources: dict[str, Source] = field(default_factory=dict, repr=False)
+    sources: dict[str, SourceText] = field(default_factory=dict, repr=False)
     """The cells and scripts whose functions are sent without a module. A profiler shows their lines."""
 
     def differs_from(self, other: UserCode) -> list[str]:

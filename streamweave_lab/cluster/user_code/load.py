@@ -20,7 +20,7 @@ from types import ModuleType
 from streamweave_lab.cluster.user_code.gather import SentModule, UserCode, digest_of
 
 
-class _Loader(Loader):
+class _ModuleLoader(Loader):
     """Runs the text of one module."""
 
     def __init__(self, text: bytes | None) -> None:
@@ -102,7 +102,7 @@ class SentModules:
         if sent.text is None and local_spec is not None:  # a package without `__init__.py` has no code to replace
             return local_spec
         local_file = None if local_spec is None else local_spec.origin
-        spec = ModuleSpec(name, _Loader(sent.text), origin=local_file or sent.file)
+        spec = ModuleSpec(name, _ModuleLoader(sent.text), origin=local_file or sent.file)
         spec.has_location = sent.text is not None  # makes `origin` the module's `__file__`
         if sent.folders is not None:
             local_folders = None if local_spec is None else local_spec.submodule_search_locations
@@ -111,7 +111,7 @@ class SentModules:
 
     def _is_current(self, module: ModuleType, sent: SentModule) -> bool:
         """Return whether an imported module is known to have been made from the text that was sent."""
-        if isinstance(loader := getattr(module, "__loader__", None), _Loader):
+        if isinstance(loader := getattr(module, "__loader__", None), _ModuleLoader):
             return loader.text == sent.text
         import psutil  # comes with Dask
 

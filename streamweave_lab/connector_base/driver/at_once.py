@@ -1,4 +1,4 @@
-"""AtOnce: the sink driver that writes rows as they come, without waiting for a checkpoint.
+"""WriteAtOnce: the sink driver that writes rows as they come, without waiting for a checkpoint.
 
 It is used in two cases. With an `Undoable` destination, such as a file or a table on one event loop, a checkpoint saves
 a *mark* that says how much is written, and a resumed run removes the rows after that mark. With a plain destination,
@@ -50,7 +50,7 @@ _PAUSE_BETWEEN_WRITES = 0.001
 """Seconds. If many rows have piled up, this lets the event loop do other work between two writes."""
 
 
-class AtOnce(Driver):
+class WriteAtOnce(Driver):
     """Writes to `undoable`, or to the plain `destination` if that is None."""
 
     def __init__(self, sink: DestinationSink, destination: Destination, undoable: Undoable | None) -> None:

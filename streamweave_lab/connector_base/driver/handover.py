@@ -8,8 +8,8 @@ checkpoint must be removed, rows in its checkpoint written, and its last file co
 
        "moved": {"former": [writers to finish], "refused": [items for the port error], "line": "end of new names"}
 
-2. When that run starts, a `Handover` does this work. That can be repeated, until a checkpoint without it is saved. Only
-   then do the new writers add rows. They append, whatever the sink's `mode` says.
+2. When that run starts, a `SinkHandover` does this work. That can be repeated, until a checkpoint without it is saved.
+   Only then do the new writers add rows. They append, whatever the sink's `mode` says.
 
 A sink with `_can_undo`, such as a file or a table, has an `Undoable`: an object that can remove rows again. Its
 writers' names end in a *line* with a rising generation number, by which a rollback knows who wrote after a state.
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from streamweave_lab.connector_base.undoable import Undoable
 
 MOVED = "moved"
-"""The key of a `Handover` in the state of a sink."""
+"""The key of a `SinkHandover` in the state of a sink."""
 _GIVEN_UP = "given up"
 """The key of a *rollback*: an entry among the former writers that removes all rows from after an older state."""
 _LENGTHS = "lengths of files"
@@ -235,7 +235,7 @@ def _is_rollback(former: _Former) -> bool:
     return _GIVEN_UP in former["state"] or _LENGTHS in former["state"]
 
 
-class Handover:
+class SinkHandover:
     """The work that former writers have left to a sink. Making one sets the sink's `mode` to "append"."""
 
     def __init__(self, sink: DestinationSink, state: Mapping[str, Any]) -> None:

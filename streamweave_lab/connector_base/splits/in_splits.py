@@ -22,7 +22,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.connector_base.splits.progress import UNKNOWN, ShardProgress
-from streamweave_lab.connector_base.splits.split import Refused, Split, Steps
+from streamweave_lab.connector_base.splits.split import Split, Steps, UndecodedInput
 from streamweave_lab.connector_base.splits.splits import MAX_LEAD_SECONDS, Splits
 from streamweave_lab.graph.items.event_time import event_times
 from streamweave_lab.graph.items.stopping import stopper_of
@@ -136,11 +136,11 @@ class InSplits(Source[T]):
         """Publish what the last steps have found, such as events and the backlog. This is called after they ran."""
 
     def _take(self, splits: Splits, limit: int) -> list[T]:
-        """Return the next items. Input that could not be decoded (a `Refused`) goes to the port `error` instead."""
+        """Return the next items. An `UndecodedInput` goes to the port `error` instead."""
         if not splits.merge.is_clean and (stopper := stopper_of(self)).stops_at_errors:
             # Stop before such input, so that a resume reads it again, with the options or the file corrected.
             coming = splits.merge.coming(limit)
-            limit = next((index for index, each in enumerate(coming) if type(each) is Refused), limit)
+            limit = next((index for index, each in enumerate(coming) if type(each) is UndecodedInput), limit)
             if not limit:
                 stopper.stops_for(coming[0].raw, coming[0].error)
                 return []
@@ -148,13 +148,13 @@ class InSplits(Source[T]):
         self.position += len(taken)
         if self.backlog:
             self.backlog = max(0, self.backlog - len(taken))
-        # A clean merge has no Refused. Nor has a batch of columns, which is not a list.
+        # A clean merge has no UndecodedInput. Nor has a batch of columns, which is not a list.
         if splits.merge.is_clean or not isinstance(taken, list):
             return taken
         for each in taken:
-            if type(each) is Refused:
+            if type(each) is UndecodedInput:
                 self.reject(each.raw, each.error)
-        return [each for each in taken if type(each) is not Refused]
+        return [each for each in taken if type(each) is not UndecodedInput]
 
     def _new_splits(self, max_lead_seconds: float = MAX_LEAD_SECONDS) -> Splits:
         """Set `_splits` and return it. A fast split may be `max_lead_seconds` of event time ahead of a slow one."""

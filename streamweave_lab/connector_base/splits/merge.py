@@ -1,8 +1,8 @@
-"""Merge: the next items of several splits, sorted into the order in which the source sends them.
+"""MergedSplits: the next items of several splits, sorted into the order in which the source sends them.
 
 A split is one timeline of a source, such as a file. It buffers items, each with a sort *key*: the newest event time of
-the split up to that item. `Splits` decides how many items of each split may go next, and makes a Merge of them. The
-source then calls `take` until none are `left`. Items with equal keys keep the order of their splits.
+the split up to that item. `Splits` decides how many items of each split may go next, and makes a MergedSplits of them.
+The source then calls `take` until none are `left`. Items with equal keys keep the order of their splits.
 
 The items of all splits are concatenated, and only a list of indexes is sorted. In a source without event times there
 are no keys, and the concatenation is the order.
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Split
 
 
-class Merge:
+class MergedSplits:
     """The first items of some splits, in sending order. They also stay in their splits until `drop_sent`."""
 
     def __init__(self, parts: Sequence[tuple[Split, int]] = ()) -> None:

@@ -5,8 +5,8 @@ that are stored column by column. Building a Python object (a row) for each item
 two jobs to `ColumnWork`, which does them with NumPy:
 
 - Find the sort *key* of each item, which is the newest event time of its split up to that item.
-- Make a `Merge`, the next items of several splits in the order of their keys. Splits that do not overlap in time are
-  sent piece by piece. Splits that overlap are interleaved as columns if that pays, and as rows otherwise.
+- Make a `MergedSplits`, the next items of several splits in the order of their keys. Splits that do not overlap in time
+  are sent piece by piece. Splits that overlap are interleaved as columns if that pays, and as rows otherwise.
 
 Only a source that gives columns imports this module, because it needs NumPy.
 """
@@ -25,7 +25,7 @@ from streamweave_lab.columns.batch import BLOCK_ROWS, Columns
 from streamweave_lab.columns.joined import JoinedBlock
 from streamweave_lab.columns.times import keep_event_seconds
 from streamweave_lab.columns.vector import EXACT
-from streamweave_lab.connector_base.splits.merge import Merge
+from streamweave_lab.connector_base.splits.merge import MergedSplits
 from streamweave_lab.connector_base.splits.mixed_items import MixedItems
 from streamweave_lab.connector_base.splits.split import Split, Steps
 from streamweave_lab.graph.on_columns import GivesColumns, NeedsRows
@@ -90,12 +90,12 @@ class ColumnWork:
         keys[:older_count] = [previous_key] * older_count
         return keys, time_list
 
-    def merge(self, parts: _Parts) -> Steps[Merge]:
+    def merge(self, parts: _Parts) -> Steps[MergedSplits]:
         """Return the merge of these parts. This is a generator, because it may first turn columns into rows."""
         nonempty = [(split, count) for split, count in parts if count]
         pieces = [piece for split, count in nonempty for piece in _first_pieces(split, count)]
         if all(isinstance(piece, list) for piece in pieces):
-            return Merge(parts)
+            return MergedSplits(parts)
         if not _overlap_in_time(nonempty):
             return _PieceByPiece(parts, pieces)
         columns = [piece for piece in pieces if isinstance(piece, Columns)]
@@ -108,7 +108,7 @@ class ColumnWork:
             # The block joins the columns without making rows, and calls back whenever somebody does make some.
             return _Interleaved(parts, JoinedBlock(columns, self._count_needed_rows))
         yield from _convert_to_rows(nonempty)
-        return Merge(parts)
+        return MergedSplits(parts)
 
     def _are_rows_needed(self, split_count: int) -> bool:
         """Return whether later nodes need so many rows that interleaving columns would be slower than merging rows."""
@@ -147,7 +147,7 @@ def _convert_to_rows(parts: _Parts) -> Steps[None]:
             yield 0  # the seconds to wait before the next step
 
 
-class _PieceByPiece(Merge):
+class _PieceByPiece(MergedSplits):
     """A merge of lists and Columns that are in the right order already. `take` returns a slice of one of them.
 
     As in the base class, `sent` and `left` count the items, and `_pick_last` finds the last ones' event times.

@@ -1,4 +1,4 @@
-"""Place: the read position of one split of a `SplitSource`, in memory and in a checkpoint.
+"""SplitPlace: the read position of one split of a `SplitSource`, in memory and in a checkpoint.
 
 A split is one timeline of a source, such as a partition. The user's reader returns its items in chunks, each with the
 position after it, such as an offset. The items then wait in the split's buffer until the source sends them. So a
@@ -12,11 +12,11 @@ from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk
-from streamweave_lab.connector_base.splits.split import Refused, Split
+from streamweave_lab.connector_base.splits.split import Split, UndecodedInput
 
 
 @dataclass(eq=False)
-class Place:
+class SplitPlace:
     """Where the reader continues with one split."""
 
     split: Split
@@ -47,7 +47,7 @@ class Place:
     def add_chunk(self, chunk: Chunk, *, may_refuse: bool) -> None:
         """Put the items of a chunk into the split's buffer, except those to skip, and advance the position.
 
-        `may_refuse` says whether the chunk may contain `Refused` entries, which stand for undecodable input.
+        `may_refuse` says whether the chunk may contain `UndecodedInput` entries, which stand for undecodable input.
         """
         split, items = self.split, chunk.items
         if chunk.gap is not None:  # the server has lost items before this chunk, and those to skip are among them
@@ -57,7 +57,7 @@ class Place:
         split.put(
             items[skipped:] if skipped else items,
             chunk_start,
-            has_refused=may_refuse and Refused in set(map(type, items)),
+            has_refused=may_refuse and UndecodedInput in set(map(type, items)),
             written_at=chunk.written_at,
         )
         self.taken += len(items)

@@ -37,9 +37,9 @@ class SplitReader:
 
     All calls come from one thread that belongs to the reader, so they may block.
 
-    After a ConnectionError, a TimeoutError, or an HTTP client's error for the status 5xx, 408 or 429, the reader is
-    closed, and a new one continues at the same positions, until that succeeds. The run is not ready meanwhile, and
-    shows why. Any other error fails the source.
+    After a ConnectionError, a TimeoutError, or an HTTP client's error for the status 408, 425, 429 or most 5xx, the
+    reader is closed, and a new one continues at the same positions, until that succeeds. The run is not ready
+    meanwhile, and shows why. Any other error fails the source.
     """
 
     def add(self, split: str, position: Any) -> None:

@@ -5,7 +5,7 @@ Users and the built-in live sources subclass it. The work is divided like this:
 - The subclass lists the splits, and makes a `SplitReader`. `ReaderCalls` calls both in a thread, and returns futures.
 - `_read_loop` is a generator that the engine advances on the event loop. It yields the seconds to wait, and never
   blocks. It asks the reader for chunks of items, and gives each to its split.
-- A `Place` for each split keeps its position for checkpoints. `Splits` merges the items by event time.
+- A `SplitPlace` for each split keeps its position for checkpoints. `Splits` merges the items by event time.
 
 The base class `InSplits` has `poll`, which advances the generator in `_steps`, and sends what `_splits` has merged.
 `Committing` brings `committed`, and `_link`: the connection to the run, or None outside a run. While the server cannot
@@ -26,7 +26,7 @@ from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.connector_base.splits.in_splits import InSplits, part_of
-from streamweave_lab.connector_base.splits.place import Place
+from streamweave_lab.connector_base.splits.place import SplitPlace
 from streamweave_lab.connector_base.splits.progress import ShardProgress
 from streamweave_lab.connector_base.splits.quiet_warning import QuietSplitWatch
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
@@ -146,7 +146,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         if self._calls is not None:
             self._calls.close()
         splits = self._new_splits(seconds_if_duration(self, "max_lead", self.max_lead))
-        self._places: dict[str, Place] = {}
+        self._places: dict[str, SplitPlace] = {}
         self._quiet_split_watch = QuietSplitWatch()
         self._listening_time = 0.0
         """The clock for `idle_after`: the seconds in which the source was reading, without pauses and outages."""
@@ -317,7 +317,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
                 self._restart_idle_timer(place.split)
 
     def _may_refuse(self) -> bool:
-        """Return whether chunks may contain a `Refused`, which stands for input that could not be decoded."""
+        """Return whether chunks may contain an `UndecodedInput`."""
         return False
 
     def _note_beginning(self) -> None:
@@ -417,7 +417,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
 
     def _add_place(self, splits: Splits, name: str, marks: list[Any] | None = None) -> None:
         """Begin a split. `marks` is its saved progress, if it comes from a checkpoint."""
-        self._places[name] = Place(splits.add(name, rank=len(self._places), marks=marks))
+        self._places[name] = SplitPlace(splits.add(name, rank=len(self._places), marks=marks))
 
     def _update_split_list(self, splits: Splits, names: list[str]) -> bool:
         """Begin this shard's new splits, and end those that are gone. Return whether any is new."""
@@ -473,7 +473,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         self._begin_quiet(split, inf if split.backlog else self._listening_time)
 
 
-def _may_have_unread_items(place: Place) -> bool:
+def _may_have_unread_items(place: SplitPlace) -> bool:
     """Return whether items may be lost with a split that is no longer listed. `place` has not been updated yet."""
     if place.split.has_ended:
         return False

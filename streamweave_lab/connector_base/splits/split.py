@@ -39,7 +39,7 @@ _BUFFER_BYTES = 72 * 2**20
 _MIN_CHUNK_ITEMS = 8
 
 
-class Refused:
+class UndecodedInput:
     """Stands in a list of items for input that could not be decoded. It leaves the source by the port `error`."""
 
     __slots__ = ("error", "raw")
@@ -102,7 +102,7 @@ class Split:
         self.times: list[float] | None = None
         """The event times; None while they are the same as the keys."""
         self.is_clean = True
-        """Whether no entry of `items` is a `Refused`, or lacks an event time that the source needs."""
+        """Whether no entry of `items` is an `UndecodedInput`, or lacks an event time that the source needs."""
         self._chunks: deque[tuple[Any, int, tuple[float, float] | None]] = deque()
         """(start, number of items, written_at) for each `put` that still has items in the buffer."""
         self._sent_of_oldest_chunk = 0
@@ -150,8 +150,8 @@ class Split:
     ) -> None:
         """Add the next items, as a list or a Columns.
 
-        `start` is the reader's position before them, in any form. `has_refused` says whether some are a `Refused`.
-        `written_at` has the wall times at which the first and the last of them reached the server.
+        `start` is the reader's position before them, in any form. `has_refused` says whether some are a
+        `UndecodedInput`. `written_at` has the wall times at which the first and the last of them reached the server.
         """
         if not items:
             return
@@ -190,9 +190,9 @@ class Split:
     def _add_keys_of_rows(self, timing: Timing, items: list[Any], *, has_refused: bool) -> None:
         """Find the event times of these items, and extend `keys` and `times`."""
         if has_refused:
-            times_of_valid, errors = timing([item for item in items if type(item) is not Refused])
+            times_of_valid, errors = timing([item for item in items if type(item) is not UndecodedInput])
             remaining = iter(times_of_valid)
-            times: list[Any] = [None if type(item) is Refused else next(remaining) for item in items]
+            times: list[Any] = [None if type(item) is UndecodedInput else next(remaining) for item in items]
         else:
             times, errors = timing(items)
         if errors or has_refused:

@@ -8,8 +8,8 @@ event times, it sends one split after the other, by their ranks. An unfinished s
 - *quiet*: it has nothing now, but may get more. It holds event time back, and the others go on until far ahead.
 - *idle*: it has been quiet until its `idle_at`, and holds nothing back.
 
-Items leave in *merges*: a `Merge` is one sorted run of items from some splits, of which `left` are not taken yet. A
-`Steps` is a generator that does a little work at a time, and yields the seconds to wait, usually 0.
+Items leave in *merges*: a `MergedSplits` is one sorted run of items from some splits, of which `left` are not taken
+yet. A `Steps` is a generator that does a little work at a time, and yields the seconds to wait, usually 0.
 
 In a cluster, each shard (a copy of the graph) has its own Splits; the other shards are its *peers*. A reader repeats:
 
@@ -29,7 +29,7 @@ from math import inf
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.connector_base.splits.merge import Merge
+from streamweave_lab.connector_base.splits.merge import MergedSplits
 from streamweave_lab.connector_base.splits.progress import LeadLimit, ShardProgress
 from streamweave_lab.connector_base.splits.split import Split, Steps, Timing
 
@@ -54,7 +54,7 @@ _MIN_ITEMS_PER_SPLIT = 160
 _MAX_ASSUMED_OVERLAP = 512
 """Up to this many splits that have not begun are assumed to overlap in time, until merges show otherwise."""
 
-_EMPTY_MERGE = Merge()
+_EMPTY_MERGE = MergedSplits()
 _NO_PEERS = ShardProgress()
 
 _DueEntry = tuple[float, int, int, Split]
@@ -343,10 +343,10 @@ class Splits:
             latest_key,
         )
 
-    def _new_merge(self, parts: list[tuple[Split, int]]) -> Steps[Merge]:
+    def _new_merge(self, parts: list[tuple[Split, int]]) -> Steps[MergedSplits]:
         """Return the merge of `parts`, each a split with the number of items that it gives."""
         if self._columns is None:
-            return Merge(parts)
+            return MergedSplits(parts)
         return (yield from self._columns.merge(parts))
 
     def _memory_share(self, split: Split, overlap: int) -> float:

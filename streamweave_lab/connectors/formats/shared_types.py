@@ -15,7 +15,7 @@ from functools import partial
 
 from streamweave_lab.connectors.formats.cell_values import is_iso
 from streamweave_lab.connectors.formats.findings import Findings, listed
-from streamweave_lab.graph.fields.uses import ONLY_MISSING, FieldUses, Use, View
+from streamweave_lab.graph.fields.uses import ONLY_MISSING, FieldUses, OwnUses, Use
 
 Test = Callable[[Collection[str]], bool]
 """Says whether some of these cells make a difference."""
@@ -46,12 +46,12 @@ class TypeWatch:
         self._uses = uses
         self._findings = findings
         self._absent = absent
-        self._tests: dict[str, list[tuple[View, Test]]] = {}
+        self._tests: dict[str, list[tuple[OwnUses, Test]]] = {}
         self.may_merge: set[str] = set()
         """The columns of numbers that no node is known to calculate with."""
         self._expected_texts: dict[str, frozenset[str]] = {}
         """By column: the texts in the user's code that equal none of its cells once those are converted."""
-        self._would_accept: dict[str, View] = {}
+        self._would_accept: dict[str, OwnUses] = {}
         """By column: a node whose results would include a row that is refused for that column."""
 
     @property
@@ -59,7 +59,7 @@ class TypeWatch:
         """The columns that `look` still wants to see."""
         return self.may_merge.union(self._tests, self._expected_texts)
 
-    def expect_other_kind(self, name: str, view: View, *, empty_is_none: bool = False) -> None:
+    def expect_other_kind(self, name: str, view: OwnUses, *, empty_is_none: bool = False) -> None:
         """Watch a column that would have another type if the graph ended at this node.
 
         `empty_is_none` says that an empty cell is None with either type.
@@ -69,7 +69,7 @@ class TypeWatch:
         if use := view.own.sees(name):
             self._tests.setdefault(name, []).append((view, partial(self._shows_kind, use, empty_is_none)))
 
-    def expect_other_empty(self, name: str, view: View) -> None:
+    def expect_other_empty(self, name: str, view: OwnUses) -> None:
         """Watch a column of text whose empty cells would not be None if the graph ended at this node."""
         if view.own.sees(name) & (Use.KEY | Use.VALUE):  # an expression cannot tell
             self._tests.setdefault(name, []).append((view, lambda cells: "" in cells))
@@ -91,7 +91,7 @@ class TypeWatch:
 
     def look(self, cells: Mapping[str, Collection[str]]) -> None:
         """Warn if these cells, by column, show a difference."""
-        differing: dict[View, list[str]] = defaultdict(list)
+        differing: dict[OwnUses, list[str]] = defaultdict(list)
         for name, texts in cells.items():
             if view := next((view for view, differs in self._tests.get(name, ()) if differs(texts)), None):
                 differing[view].append(name)
@@ -145,7 +145,7 @@ class TypeWatch:
         )
         self._findings.warn("data.types_shared", text)
 
-    def _warn(self, view: View, names: list[str]) -> None:
+    def _warn(self, view: OwnUses, names: list[str]) -> None:
         if not (names := [name for name in names if name not in self._findings.shared_columns]):
             return
         self._findings.shared_columns.update(names)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from streamweave_lab.connector_base.splits.split import Refused
+from streamweave_lab.connector_base.splits.split import UndecodedInput
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-BadText = Refused
+BadText = UndecodedInput
 """Stands in a list of items for text that could not become one. `TextParser.refuse` makes it."""
 
 

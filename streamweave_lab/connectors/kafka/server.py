@@ -11,7 +11,7 @@ from typing import Any, Literal
 from pydantic import Field, SecretStr, field_validator
 
 from streamweave_lab.config.secrets import revealed
-from streamweave_lab.connector_base.server import Server
+from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.state.logins import LoginFunction, present_login
 
 Option = bool | int | float | str | SecretStr
@@ -34,7 +34,7 @@ _RESERVED_OPTIONS = {
 """The options that users may not set, because the guarantees depend on them, and what to do instead."""
 
 
-class KafkaServer(Server):
+class KafkaServer(ServerSettings):
     """Where a cluster of Kafka is, and how to log in. It can be a field of a configuration.
 
     `address` is "host:port", or several with commas. A `user` or a certificate turns TLS on. `options` passes

@@ -2,7 +2,7 @@
 
 The source's reader calls `items` in its thread, with a batch of payloads. The whole batch is first decoded in one fast
 pass. If that fails for any payload, the batch is decoded again one by one, with good error messages. A payload that
-cannot be decoded becomes a `Refused`, which the source later sends to its port `error`.
+cannot be decoded becomes an `UndecodedInput`, which the source later sends to its port `error`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import Any
 
-from streamweave_lab.connector_base.splits.split import Refused
+from streamweave_lab.connector_base.splits.split import UndecodedInput
 from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.connectors.messages.formats import Format, as_server_error, takes_context
@@ -29,7 +29,7 @@ _INITIAL_SIZE_GUESS = 2**15
 
 
 class Decoder:
-    """Decodes each payload to one item, or to a `Refused`.
+    """Decodes each payload to one item, or to an `UndecodedInput`.
 
     `format_` is "json", "text", "bytes" or a user's function. `context` makes the second argument for a function that
     takes one. `types` is the class to convert each value to, or None. With `envelope`, each item is a `Message`; for
@@ -46,7 +46,7 @@ class Decoder:
         self._make_context = context if callable(format_) and takes_context(format_) else None
         self._json = JSONRows(types, added={})
         self.has_refused = False
-        """Whether any payload so far has become a `Refused`."""
+        """Whether any payload so far has become an `UndecodedInput`."""
         self.is_format_server_away = False
         """Whether the last message could not be decoded, because the user's function cannot reach its server."""
         self.usual_bytes = _INITIAL_SIZE_GUESS
@@ -74,10 +74,10 @@ class Decoder:
             return self.wrapped(list(values), origin_of)
         return self.one_by_one(values, origin_of, lambda index: self._json_converter.convert(values[index]))
 
-    def refused(self, raw: Any, error: Exception, origin: Origin) -> Refused:
+    def refused(self, raw: Any, error: Exception, origin: Origin) -> UndecodedInput:
         """Return what stands for a message that leaves by the port `error`."""
         self.has_refused = True
-        return Refused(Message(raw, *origin) if self._envelope else raw, error)
+        return UndecodedInput(Message(raw, *origin) if self._envelope else raw, error)
 
     @cached_property
     def _json_converter(self) -> TypedRows:
@@ -112,7 +112,7 @@ class Decoder:
         return None
 
     def one_by_one(self, raws: Sequence[Any], origin_of: OriginOf, value_at: Callable[[int], Any]) -> list[Any]:
-        """Return an item for each of `raws`, decoded by `value_at(index)`. Where that fails, it is a `Refused`."""
+        """Return an item for each of `raws`, decoded by `value_at(index)`. A failure gives an `UndecodedInput`."""
         items: list[Any] = []
         for index, raw in enumerate(raws):
             try:

@@ -11,7 +11,7 @@ from urllib.parse import SplitResult, urlsplit
 
 from pydantic import field_validator
 
-from streamweave_lab.connector_base.server import Server
+from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.errors import GraphError
 from streamweave_lab.showing import show
 
@@ -23,7 +23,7 @@ _TOPIC_FILTER = re.compile(r"((\+|[^/+#]*)/)*(\+|#|[^/+#]*)")
 _MAX_TEXT_BYTES = 65_535
 
 
-class MQTTServer(Server):
+class MQTTServer(ServerSettings):
     """An MQTT broker at `mqtt://host:1883`, or with TLS at `mqtts://host:8883`."""
 
     version: Literal["5", "3.1.1"] = "5"

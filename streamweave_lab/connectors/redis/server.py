@@ -11,7 +11,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from pydantic import model_validator
 
-from streamweave_lab.connector_base.server import Server
+from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.errors import GraphError
 from streamweave_lab.showing import show
 
@@ -22,7 +22,7 @@ _LOGIN_FIELDS = {"username": "user", "password": "password"}
 _POSITIVE_NUMBER = re.compile(r"(?=.*[1-9])\d*\.?\d+")
 
 
-class RedisServer(Server):
+class RedisServer(ServerSettings):
     """Redis 7 or later. The address is redis://host:6379/0, rediss://host:6379/0 with TLS, or unix:///path?db=0.
 
     It may end in `?socket_timeout=5`, the seconds after which a silent server counts as away.

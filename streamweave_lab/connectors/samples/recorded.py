@@ -1,8 +1,8 @@
 """Recorded: the base of the sample sources that replay a table of recorded data at a chosen speed.
 
-A subclass yields the rows in the order of their times. `Pace` maps the run's clock to the time of the replay, and a row
-is *due* once the replay has reached its time. The engine calls `poll` again and again, which returns the due rows, or
-says how long to wait for the next.
+A subclass yields the rows in the order of their times. `ReplayPace` maps the run's clock to the time of the replay, and
+a row is *due* once the replay has reached its time. The engine calls `poll` again and again, which returns the due
+rows, or says how long to wait for the next.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_callback
 from streamweave_lab.graph.port import O_co
 from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
-from streamweave_lab.operators.replay.pace import Pace
+from streamweave_lab.operators.replay.pace import ReplayPace
 
 Speed = float | None
 """Seconds of recorded time per second of the clock; None for as fast as possible."""
@@ -118,7 +118,7 @@ class Recorded(Source[O_co]):
 
     def opened(self) -> None:
         """Begin at the first row."""
-        self._pace = Pace(None if callable(self.speed) else self.speed)
+        self._pace = ReplayPace(None if callable(self.speed) else self.speed)
         self._configured = not callable(self.speed)
         """Whether the speed is known."""
         self.seek(0)
@@ -134,7 +134,7 @@ class Recorded(Source[O_co]):
         self.position = position
         self._skip = position
         """How many more rows must be read and dropped."""
-        self._pace = Pace(self._pace.speed)  # the replay's time begins anew with the next row
+        self._pace = ReplayPace(self._pace.speed)  # the replay's time begins anew with the next row
         self._table: Iterator[Timed[O_co]] | None = self._in_order()
         """The parts of the table that were not read yet; None at its end."""
         # The buffer of rows that were read. `_next` is the index of the first that was not sent.

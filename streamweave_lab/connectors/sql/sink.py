@@ -52,7 +52,7 @@ class TableSink(DestinationSink, TakesChanges):
         self.key = key_columns(key)
         self.mode = mode or ("append" if self.key else "new")
         check_mode_and_limits(self, self.mode)
-        self._given_mode = self.mode  # a `Handover` sets `mode` to "append"
+        self._given_mode = self.mode  # a `SinkHandover` sets `mode` to "append"
         self._is_mode_chosen = mode is not None
         self._newest_rule = NewestRule.of(self, newest, delete, keep_deletes)
         if not (self.key or self._newest_rule.is_plain):

@@ -18,7 +18,7 @@ from pydantic import Field, SecretStr, field_validator, model_validator
 
 from streamweave_lab.config.model import live
 from streamweave_lab.config.secrets import Secrets, with_masks
-from streamweave_lab.connector_base.server import Server
+from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.durations import seconds_if_duration
 from streamweave_lab.errors import ServerError
 from streamweave_lab.state.logins import LoginFunction, present_login
@@ -34,7 +34,7 @@ _MIN_SECRET_LENGTH = 8
 """A shorter part of a query or header, such as the 100 of limit=100, is not masked by itself."""
 
 
-class WebServer(Server):
+class WebServer(ServerSettings):
     """The address of a web API, with a bearer `token`, secret `headers`, or a `user` and `password`.
 
     They are sent only to the scheme, host and port of the address. Its query may have a key, so it is a secret too, and

@@ -2,7 +2,8 @@
 
 A `Committing` source or sink ties an outside system to the run's checkpoints. The checkpoint scheduler has it called
 twice for each one: `make_durable` before the checkpoint is saved, and `committed` afterwards, when a sink may publish
-its rows and a source may acknowledge its items. Each such node gets a `Link`, by which it can ask for a checkpoint.
+its rows and a source may acknowledge its items. Each such node gets a `CommitLink`, by which it can ask for a
+checkpoint.
 
 All these calls, and those of the store, are made in threads. After an error that may pass, such as a locked or
 unreachable database, a call is repeated with growing pauses. An `Outage` for each callee reports that the run waits.
@@ -28,7 +29,7 @@ from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import Source
 from streamweave_lab.showing import show_text
-from streamweave_lab.state.committing import Committing, Link, Start
+from streamweave_lab.state.committing import CommitLink, Committing, ShardedStart
 from streamweave_lab.state.outages import (
     FIRST_ANSWER_PATIENCE,
     ON_ANSWER,
@@ -81,7 +82,7 @@ class Commits:
         """Whether a call is repeated without a pause, because no event loop is there to sleep on."""
         self._is_shard = run.graph.cluster_run is not None
         """Whether the run is one of several copies of a graph on workers, which exchange items only at commits."""
-        self.links: dict[str, Link] = {}
+        self.links: dict[str, CommitLink] = {}
         """By the name of each Committing node."""
         self._outages = {STORE: Outage("store", "the run", self.shown, partial(self._add_event, None))}
         """By node, and for the STORE: the failures of the calls that are made here."""
@@ -238,7 +239,7 @@ class Commits:
         if isinstance(node, Committing):
             if kind == "source":
                 self._read_outages[name] = new_outage()
-            link = Link(
+            link = CommitLink(
                 ask=partial(self._call_on_loop, self._request_checkpoint),
                 wake=partial(self._call_on_loop, partial(self._wake, runner.index)),
                 outage=self._read_outages[name] if kind == "source" else self._outages[name],
@@ -246,7 +247,7 @@ class Commits:
                 longest_wait=inf if self._is_shard else _ROW_WAIT_SECONDS,  # a shard commits at its own pace
                 at_end=lambda call: self._run.on_end(call),  # a bound method would keep the run alive
                 is_temporary=self._run.graph._has_temporary_store,
-                start=Start(*start) if (start := self._run.graph._cluster_start) else None,
+                start=ShardedStart(*start) if (start := self._run.graph._cluster_start) else None,
                 loop_goes_on=lambda: asyncio._get_running_loop() is not None and not is_loop_ending(),
             )
             self.links[name] = node._link = link

@@ -39,7 +39,12 @@ from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.resuming.asking import note_forgotten
 from streamweave_lab.engine.resuming.earlier_runs import show_earlier_runs
 from streamweave_lab.engine.resuming.going_back import WayBack
-from streamweave_lab.engine.starting.begin_sinks import StartSteps, Step, fresh_start_warning, needs_first_checkpoint
+from streamweave_lab.engine.starting.begin_sinks import (
+    DriverCall,
+    StartSteps,
+    fresh_start_warning,
+    needs_first_checkpoint,
+)
 from streamweave_lab.errors import StateError, WentBackError, user_failure
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.graph.node import Node
@@ -207,7 +212,7 @@ class CheckpointScheduler:
         self._steps.questions = {name: ask for name, ask in questions.items() if outcome_of(ask).exception()}
         return not self._steps.questions
 
-    def _do_quick_steps(self, steps: deque[Step]) -> bool:
+    def _do_quick_steps(self, steps: deque[DriverCall]) -> bool:
         """Do the steps of a queue as long as none has to wait. Return whether all are done. Raises: NodeError."""
         while steps and steps[0].driver.starts_quickly:
             try:
@@ -219,7 +224,7 @@ class CheckpointScheduler:
             steps.popleft()
         return not steps
 
-    async def _do_steps(self, steps: deque[Step]) -> None:
+    async def _do_steps(self, steps: deque[DriverCall]) -> None:
         while steps and not self._run.lifecycle.over:
             step = steps.popleft()
             await self.commits.call(step.node, step.call, is_quick=step.driver.starts_quickly)

@@ -3,10 +3,10 @@
 A barrier, the marker that carries a checkpoint or a drain through the graph, waits behind all items in flight. For it
 to pass quickly, each node may have only a fraction of a second of work on its way to it, judged by its measured speed.
 
-The scheduler calls `review` regularly. It goes from the sinks to the sources, and finds the `Room` of each edge: how
-many more items it may get. Across a node, room is converted by the gain, the items that a port sends for each item that
-the node takes. So a branch that gets few items limits nothing. The least room after a source becomes its credit, and a
-source without credit waits. If an edge is flooded with far more than was planned, the next review comes at once.
+The scheduler calls `review` regularly. It goes from the sinks to the sources, and finds the `EdgeRoom` of each edge:
+how many more items it may get. Across a node, room is converted by the gain, the items that a port sends for each item
+that the node takes. So a branch that gets few items limits nothing. The least room after a source becomes its credit,
+and a source without credit waits. If an edge is flooded with far more than was planned, the next review comes at once.
 
 The capacity of an edge stays the hard bound. "Sized" edges, whose capacity the user has set, fill up to it. So do edges
 whose receiver waits for another input, because it may need items that the source has yet to bring in. A node with
@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from streamweave_lab.engine.core.batch_size import LARGEST_OF_COLUMNS, TURN_SECONDS
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.interfaces import BLOCKED, Timer
+from streamweave_lab.engine.core.interfaces import BLOCKED, ScheduledCall
 from streamweave_lab.engine.core.node_rates import Gain, Load, Speed
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
@@ -76,7 +76,7 @@ _SLACK = 8
 """So many items more than expected on an edge are not worth a review."""
 
 
-class Room(NamedTuple):
+class EdgeRoom(NamedTuple):
     """The items that may still be sent on an edge, so that no node after it gets too much work."""
 
     items: float
@@ -92,8 +92,8 @@ class Room(NamedTuple):
     """Whether the items wait for another input of some node."""
 
 
-_FREE = Room(inf)
-_STALLED = Room(inf, is_stalled=True)
+_FREE = EdgeRoom(inf)
+_STALLED = EdgeRoom(inf, is_stalled=True)
 
 
 class _Allowance(NamedTuple):
@@ -117,7 +117,7 @@ def _outs_of(runner: NodeRunner) -> _Outs:
     return [(port, channel, Gain()) for port, channels in runner.outs.items() for channel in channels]
 
 
-class _Receiver:
+class _MeasuredReceiver:
     """A node with inputs, its speed, and the gain of each of its ports."""
 
     def __init__(self, runner: NodeRunner, *, is_limited: bool) -> None:
@@ -136,7 +136,7 @@ class _Receiver:
         """For each input port: its name, its channels, and the outgoing edges with their gains from this port."""
 
 
-class Admission:
+class SourceAdmission:
     """Gives the sources of one run their credit."""
 
     def __init__(self, core: Core) -> None:
@@ -150,7 +150,7 @@ class Admission:
         self._queue_seconds = SHARD_QUEUE_SECONDS if is_shard else QUEUE_SECONDS
         limited = _after_unsized_edges(core) if core.batch_size is None else set()
         self._receivers = [
-            _Receiver(runner, is_limited=runner.index in limited and not runner.facts.is_quick)
+            _MeasuredReceiver(runner, is_limited=runner.index in limited and not runner.facts.is_quick)
             for runner in reversed(core.runners)
             if runner.ins
         ]
@@ -170,7 +170,7 @@ class Admission:
         """When a review first saw that a source had sent items; inf before that."""
         self._expires = -inf
         """When the present credits must be calculated anew."""
-        self._timer: Timer | None = None
+        self._timer: ScheduledCall | None = None
         self._is_starting = False
         """Whether the first item came less than `_START_SECONDS` ago, or has not come yet."""
         self._depends_on_time = False
@@ -204,7 +204,7 @@ class Admission:
             self._began = now
         self._is_starting = now < self._began + _START_SECONDS
         self._depends_on_time = False
-        rooms: dict[Channel, Room] = {}
+        rooms: dict[Channel, EdgeRoom] = {}
         for receiver in self._receivers:
             self._find_rooms(receiver, rooms, now)
         is_deterministic = core.batch_size is not None  # then no credit may depend on the clock
@@ -261,7 +261,7 @@ class Admission:
         self._flooded.add(channel)
         self.due = self._expires = -inf
 
-    def _grant(self, source: SourceRunner, outs: _Outs, rooms: dict[Channel, Room], now: float) -> None:
+    def _grant(self, source: SourceRunner, outs: _Outs, rooms: dict[Channel, EdgeRoom], now: float) -> None:
         """Give a source the least room of its edges as credit."""
         items_read = sum(source.items_out.values())
         # `waited` is how long an async source took for its last items.
@@ -273,7 +273,7 @@ class Admission:
         if items <= 0:  # the source waits, so review again as soon as the nodes have worked
             self.due = -inf
 
-    def _find_rooms(self, receiver: _Receiver, rooms: dict[Channel, Room], now: float) -> None:
+    def _find_rooms(self, receiver: _MeasuredReceiver, rooms: dict[Channel, EdgeRoom], now: float) -> None:
         """Add the room on each edge that leads to a node. `rooms` already has that of the edges after it."""
         runner = receiver.runner
         if runner.finished:
@@ -319,9 +319,9 @@ class Admission:
                 if channel in read_inputs:
                     edge = after.edge if is_limited_later else channel
                     is_sized = channel.is_sized and sized_capacity > 0 and (after.is_sized or not is_limited_later)
-                    rooms[channel] = Room(items, min(rate, after.rate), cost + after.cost, edge, is_sized)
+                    rooms[channel] = EdgeRoom(items, min(rate, after.rate), cost + after.cost, edge, is_sized)
 
-    def _allowance(self, receiver: _Receiver, per_item: float | None, done: int, now: float) -> _Allowance:
+    def _allowance(self, receiver: _MeasuredReceiver, per_item: float | None, done: int, now: float) -> _Allowance:
         """Return what a node can take that has finished `done` items.
 
         `per_item` is its seconds of work for an item; None until it has finished one.
@@ -369,13 +369,13 @@ class Admission:
 
     def _room_after(
         self,
-        receiver: _Receiver,
+        receiver: _MeasuredReceiver,
         taken: int,
         outs: _Outs,
-        rooms: dict[Channel, Room],
+        rooms: dict[Channel, EdgeRoom],
         per_item: float | None,
         now: float,
-    ) -> Room:
+    ) -> EdgeRoom:
         """Return the room after a node, in items that enter it. The node has finished with `taken` items so far."""
         runner = receiver.runner
         latency = runner.latency(per_item)  # the seconds for which an item stays in the node
@@ -392,8 +392,8 @@ class Admission:
         return room._replace(items=room.items - under_way) if under_way else room
 
     def _room_of_ports(
-        self, runner: NodeRunner, taken: int, outs: _Outs, rooms: dict[Channel, Room], latency: float, now: float
-    ) -> Room:
+        self, runner: NodeRunner, taken: int, outs: _Outs, rooms: dict[Channel, EdgeRoom], latency: float, now: float
+    ) -> EdgeRoom:
         """Return the least room on the edges that leave a node or source, in items that it takes or reads.
 
         This also sets each channel's `expected`: the number of queued items above which it counts as flooded.
@@ -417,7 +417,7 @@ class Admission:
             may_take = runner.needs_for(port, may_send, gain)  # the items to take in order to send so many
             if may_take < items:
                 items, tightest = may_take, room
-        return Room(items, rate, cost, tightest.edge, tightest.is_sized)
+        return EdgeRoom(items, rate, cost, tightest.edge, tightest.is_sized)
 
 
 def is_cheap(node: Node) -> bool:
@@ -432,7 +432,7 @@ def _has_cheap_turns(runner: NodeRunner) -> bool:
     return isinstance(runner, SendingEndRunner | ReceivingEndRunner | SplitsRunner) or is_cheap(runner.node)
 
 
-def _room_after_latency(room: Room, latency: float) -> float:
+def _room_after_latency(room: EdgeRoom, latency: float) -> float:
     """Return the room, with what the nodes will work off during the `latency` until an item reaches them."""
     if not latency or not room.rate:
         return room.items
@@ -441,7 +441,7 @@ def _room_after_latency(room: Room, latency: float) -> float:
     return room.items + room.rate * latency * margin
 
 
-def _is_stalled(channel: Channel, rooms: dict[Channel, Room]) -> bool:
+def _is_stalled(channel: Channel, rooms: dict[Channel, EdgeRoom]) -> bool:
     """Return whether this edge is full of items that wait for another input of some node."""
     return channel.queued >= channel.capacity and rooms[channel].is_stalled
 

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.watchers.watcher import Watcher
 from streamweave_lab.graph.fields.fields import hint_for, names_in, similar_names
-from streamweave_lab.graph.fields.optional import Presence, presence_of
+from streamweave_lab.graph.fields.optional import FieldPresence, presence_of
 from streamweave_lab.graph.fields.source_zones import zone_given_to
 from streamweave_lab.graph.items.date_formats import is_utc
 from streamweave_lab.graph.walks import nodes_before
@@ -63,7 +63,7 @@ class DataWarnings(Watcher):
     def __init__(self, runner: NodeRunner) -> None:
         self._runner = runner
         self._reported: set[str] = set()
-        self._presence: dict[str, Presence] = {}
+        self._presence: dict[str, FieldPresence] = {}
         """By field: what the graph says about whether rows have it."""
         self._absences: dict[str, _Absence] = {}
         self._settled: set[str] = set()
@@ -112,10 +112,10 @@ class DataWarnings(Watcher):
         if not is_nested and name not in self._presence:
             # On a shard, `_whole` is the undivided graph; elsewhere it is None.
             self._presence[name] = presence_of(graph._whole or graph, node.name, name)
-        presence = Presence.UNKNOWN if is_nested else self._presence[name]
-        if presence is Presence.UNKNOWN and name not in self._settled:
+        presence = FieldPresence.UNKNOWN if is_nested else self._presence[name]
+        if presence is FieldPresence.UNKNOWN and name not in self._settled:
             self._note_absence(name, row, was_found)
-        return presence is not Presence.IN_ALL_OR_NONE  # if all rows have the same fields, the name is wrong
+        return presence is not FieldPresence.IN_ALL_OR_NONE  # if all rows have the same fields, the name is wrong
 
     def input_ended(self) -> None:
         """Warn of the fields that no row has had.

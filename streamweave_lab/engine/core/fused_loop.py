@@ -20,14 +20,14 @@ from streamweave_lab.graph.code.generated import generated_function
 
 
 @dataclass(frozen=True)
-class Link:
+class ChainLink:
     """A node of a chain, and what follows each of its output ports: another node, or the number of an exit."""
 
     member: int
     """The node's index among the members of the chain."""
     functions: int
     """How many functions it has."""
-    follow: Sequence[Link | int]
+    follow: Sequence[ChainLink | int]
     decides: bool
     """False for a Map, whose only function replaces the item. True if the functions are predicates, one for each port.
 
@@ -35,7 +35,7 @@ class Link:
     """
 
 
-class Program:
+class CompiledLoop:
     """The compiled loop: `run(items, *functions, *outs)`, or `run(items, *functions, *outs, times, *out_times)`.
 
     The second form is for a `timed` loop, whose items have event times. `outs` and `out_times` are a list for each
@@ -43,7 +43,7 @@ class Program:
     taken from the iterator `items`.
     """
 
-    def __init__(self, first: Link, exits: int, *, timed: bool) -> None:
+    def __init__(self, first: ChainLink, exits: int, *, timed: bool) -> None:
         self._timed = timed
         self._member_by_line: dict[int, int] = {}
         """By line number: the member whose function that line calls."""
@@ -73,7 +73,7 @@ class Program:
             return None
         return member, traceback.tb_frame.f_locals[self._input_variables[member]], error
 
-    def _write(self, follow: Link | int, item: str, depth: int) -> None:
+    def _write(self, follow: ChainLink | int, item: str, depth: int) -> None:
         """Write the lines that pass the variable `item` to a node or an exit, indented by `depth` levels."""
         if isinstance(follow, int):
             self._write_exit(follow, item, depth)
@@ -96,7 +96,7 @@ class Program:
         if self._timed:
             self._line(depth, f"times{exit_number}.append(time)")
 
-    def _write_branches(self, link: Link, item: str, depth: int) -> None:
+    def _write_branches(self, link: ChainLink, item: str, depth: int) -> None:
         """Write an if statement with a branch for each port of a Filter or Route."""
         self._input_variables[link.member] = item
         for port, follow in enumerate(link.follow):
@@ -113,9 +113,9 @@ class Program:
             self._member_by_line[len(self._lines)] = member
 
 
-def _links(follow: Link | int) -> Iterator[Link]:
+def _links(follow: ChainLink | int) -> Iterator[ChainLink]:
     """Yield a node and all nodes after it."""
-    if isinstance(follow, Link):
+    if isinstance(follow, ChainLink):
         yield follow
         for further in follow.follow:
             yield from _links(further)

@@ -16,7 +16,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Protocol
 
 from streamweave_lab.clock import Clock, HeldClock
-from streamweave_lab.engine.core.event_time.watermarks import Frontier
+from streamweave_lab.engine.core.event_time.watermarks import InputFrontier
 from streamweave_lab.engine.core.failures.clean_ups import CleanUps
 from streamweave_lab.engine.core.failures.error_kinds import OTHER_ERRORS, ErrorKind
 from streamweave_lab.engine.core.failures.failed_frames import FailedFrames
@@ -25,7 +25,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.values.exact_time import Grid
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.core.admission import Admission
+    from streamweave_lab.engine.core.admission import SourceAdmission
     from streamweave_lab.engine.core.failures.restarts import Restarts
 
 
@@ -45,7 +45,7 @@ IDLE, BUSY, BLOCKED = Activity
 # Reading a name of the module is faster than reading an attribute of an Enum, and the core does it for every batch.
 
 
-class Timer(Protocol):
+class ScheduledCall(Protocol):
     """A call that is scheduled for later."""
 
     def cancel(self) -> None:
@@ -64,7 +64,7 @@ class Host(Protocol):
     def run_now(self) -> None:
         """Give the core a turn now, or soon if the host is occupied."""
 
-    def call_at(self, when: float, callback: Callable[[], None]) -> Timer:
+    def call_at(self, when: float, callback: Callable[[], None]) -> ScheduledCall:
         """Call `callback` when the core's clock shows `when`. It is never early, except by the rounding of floats."""
 
 
@@ -170,7 +170,7 @@ class Turns(Protocol):
     paused_at: float | None
     newest_snapshots: dict[str, NodeSnapshot]  # by node: where it restarts after a failure
     grid: Grid | None  # the multiples of `granularity`
-    progress: Frontier[int]  # the event time that all sinks have reached
+    progress: InputFrontier[int]  # the event time that all sinks have reached
     failed_frames: FailedFrames  # clears the variables of the frames that called a failed function
     clean_ups: CleanUps  # the tasks that were told to end and have not ended
     runners: list[Any]
@@ -205,7 +205,7 @@ class Turns(Protocol):
         """Supervision, which restarts failed nodes."""
 
     @property
-    def admission(self) -> Admission:
+    def admission(self) -> SourceAdmission:
         """Admission, which gives the sources their credit."""
 
     def mark_changed(self, bits: int, *, at_once: bool = False) -> None:

@@ -82,7 +82,7 @@ class Load:
         self._seconds = seconds
 
 
-class _Counts(NamedTuple):
+class _NodeCounts(NamedTuple):
     taken: int
     sent: int
 
@@ -93,18 +93,18 @@ class Gain:
     __slots__ = ("_at_flood", "_at_start", "_began", "_last")
 
     def __init__(self) -> None:
-        self._at_start = _Counts(0, 0)
+        self._at_start = _NodeCounts(0, 0)
         """The counters when the present measurement began."""
         self._began = 0.0
         """The time at which it began."""
         self._last = 0.0
         """The result of the last measurement."""
-        self._at_flood: _Counts | None = None
+        self._at_flood: _NodeCounts | None = None
         """The counters at the last flood, for as long as that raises the estimate."""
 
     def note_flood(self, taken: int, sent: int) -> None:
         """Note a flood: the port has sent far more than expected. For now, assume that all items may leave by it."""
-        self._at_flood = _Counts(taken, sent)
+        self._at_flood = _NodeCounts(taken, sent)
 
     def estimate(self, taken: int, sent: int, now: float) -> float:
         """Return the gain, which is above 0, from all items that the node has `taken` and the port has `sent`."""
@@ -119,7 +119,7 @@ class Gain:
             else:  # the usual estimate covers the flood by now
                 self._at_flood = None
         if now - self._began >= _GAIN_SECONDS and taken - self._at_start.taken >= _GAIN_ITEMS:
-            self._at_start = _Counts(taken, sent)
+            self._at_start = _NodeCounts(taken, sent)
             self._began = now
             self._last = recent
         return gain

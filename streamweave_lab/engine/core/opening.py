@@ -95,9 +95,9 @@ def runner_class(core: Turns, node: Node) -> type[NodeRunner]:
 
         return WorkersRunner
     if core.clock is SYSTEM_CLOCK and facts_of(node).takes_tables:
-        from streamweave_lab.engine.core.columns.frames import FramesRunner  # as slow to import
+        from streamweave_lab.engine.core.columns.frames import MapBatchesRunner  # as slow to import
 
-        return FramesRunner
+        return MapBatchesRunner
     if isinstance(node, FlatMap) and node._streams:
         return StreamingRunner
     if node.awaits and facts_of(node).makes_calls:

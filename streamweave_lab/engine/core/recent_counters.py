@@ -1,8 +1,8 @@
 """Remember the counters of a run's last seconds, so that a single Status can show how the run is doing now.
 
-The counters of nodes and edges are totals since the start. The scheduler takes a `Reading` of them twice a second, and
-`Recent.growth` returns the difference between now and about two seconds ago. A runner drives one node, and a channel is
-the queue of one edge. The core's `held_clock` stands still during pauses.
+The counters of nodes and edges are totals since the start. The scheduler takes a `CounterSample` of them twice a
+second, and `Recent.growth` returns the difference between now and about two seconds ago. A runner drives one node, and
+a channel is the queue of one edge. The core's `held_clock` stands still during pauses.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _RECENT_SECONDS = 2.0
 _SECONDS_BETWEEN_READINGS = 0.5
 
 
-class Reading(NamedTuple):
+class CounterSample(NamedTuple):
     """Counters at one moment, or by how much they have grown. The lists follow the core's `runners` and `channels`."""
 
     seconds: float
@@ -43,7 +43,7 @@ class Recent:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._readings: tuple[Reading, ...] = ()
+        self._readings: tuple[CounterSample, ...] = ()
         """Replaced as a whole, because any thread may ask for a Status."""
         self._watermarks: dict[int, tuple[float, float]] = {}
         """By index of a source: its watermark, and the `seconds` of the first reading that saw that watermark."""
@@ -73,7 +73,7 @@ class Recent:
             if watermark != source.watermarker.watermark:
                 self._watermarks[source.index] = source.watermarker.watermark, reading.seconds
 
-    def _tell_slot_watches(self, first: Reading, last: Reading) -> None:
+    def _tell_slot_watches(self, first: CounterSample, last: CounterSample) -> None:
         if (seconds := last.seconds - first.seconds) <= 0:
             return
         for index, watch in self._slot_watches.items():
@@ -95,12 +95,12 @@ class Recent:
         watermark, since = self._watermarks.get(source.index, (None, 0.0))
         return self._core.held_clock.now() - since if watermark == source.watermarker.watermark else 0.0
 
-    def growth(self) -> Reading:
+    def growth(self) -> CounterSample:
         """Return by how much the counters have grown in the last two seconds or a little more. From any thread."""
         readings = self._readings
         last = self._read(self._core.clock.now())
         first = readings[_first_needed(readings, last)] if readings else last
-        return Reading(
+        return CounterSample(
             last.seconds - first.seconds,
             [now - then for now, then in zip(last.worked, first.worked, strict=True)],
             [now - then for now, then in zip(last.occupied, first.occupied, strict=True)],
@@ -109,11 +109,11 @@ class Recent:
             [now - then for now, then in zip(last.waited, first.waited, strict=True)],
         )
 
-    def _read(self, now: float) -> Reading:
+    def _read(self, now: float) -> CounterSample:
         core = self._core
         runners = core.runners
         is_running = not core.paused and not core.halted
-        return Reading(
+        return CounterSample(
             core.held_clock.now(),
             [runner.seconds_run(now) for runner in runners],
             [  # `runner.seconds` lacks the time of the present activity, from `runner.since` on
@@ -127,7 +127,7 @@ class Recent:
         )
 
 
-def _first_needed(readings: tuple[Reading, ...], last: Reading) -> int:
+def _first_needed(readings: tuple[CounterSample, ...], last: CounterSample) -> int:
     """Return the index of the newest reading that is old enough, or else of the oldest."""
     old_enough = [each for each in readings if last.seconds - each.seconds >= _RECENT_SECONDS]
     return max(0, len(old_enough) - 1)

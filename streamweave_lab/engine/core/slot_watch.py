@@ -36,7 +36,7 @@ _PROBE_SECONDS = (0.037, 0.131, 0.293)
 """After these times timers measure how far the event loop is behind. They are odd, to keep step with no call."""
 
 
-class _Counts(NamedTuple):
+class _CountsAround(NamedTuple):
     """The totals of the node, of the sources before it, and of the other nodes that these feed, at one moment."""
 
     at: float
@@ -75,10 +75,10 @@ class SlotWatch:
         self._tuned = self._count()
         """The totals when the node got its present number of slots."""
         self._before_tuning: Calls | None = None
-        self._stretch: _Counts | None = None
+        self._stretch: _CountsAround | None = None
         """The totals at the beginning of the stretch; None while the slots have room."""
         self._leg = self._tuned
-        self._first_leg: list[_Counts] = []
+        self._first_leg: list[_CountsAround] = []
         """The totals at each note of the first leg, in which a small buffer fills up."""
         self._calls_kept_up = 0
         self._last_full_at = 0.0
@@ -130,7 +130,7 @@ class SlotWatch:
             self._longest_burst = max(self._longest_burst, self._last_full_at - self._stretch.at)
         self._stretch = self.figures = None
 
-    def _continue_stretch(self, began: _Counts) -> None:
+    def _continue_stretch(self, began: _CountsAround) -> None:
         self._last_full_at = self._core.held_clock.now()
         self._probe_loop()
         leg = self._leg
@@ -145,7 +145,7 @@ class SlotWatch:
             self.figures = self._figures_of(began, leg, self._leg)
             self._loop_delays.clear()
 
-    def _figures_of(self, began: _Counts, first: _Counts, last: _Counts) -> FullSlots | None:
+    def _figures_of(self, began: _CountsAround, first: _CountsAround, last: _CountsAround) -> FullSlots | None:
         """Return the figures of the stretch since `began`, whose newest leg is from `first` to `last`."""
         if (lately := self._calls_between(first, last)) is None:
             return None
@@ -174,7 +174,7 @@ class SlotWatch:
             is_fed_in_waves=self._is_fed_in_waves,
         )
 
-    def _next_limit(self, first: _Counts, last: _Counts) -> NextLimit | None:
+    def _next_limit(self, first: _CountsAround, last: _CountsAround) -> NextLimit | None:
         limits = (
             NextLimit(other.node.name, min(1.0, seconds / (last.at - first.at)))
             for other, then, now in zip(self._others, first.others, last.others, strict=True)
@@ -182,7 +182,7 @@ class SlotWatch:
         )
         return max(limits, key=lambda each: each.load, default=None)
 
-    def _calls_between(self, first: _Counts, last: _Counts) -> Calls | None:
+    def _calls_between(self, first: _CountsAround, last: _CountsAround) -> Calls | None:
         seconds, calls = last.at - first.at, last.calls - first.calls
         if seconds <= 0 or calls <= 0:
             return None
@@ -190,11 +190,11 @@ class SlotWatch:
         failed = min(1.0, (last.failed - first.failed) / calls)
         return Calls(self._slots, calls / seconds, load, failed, calls)
 
-    def _count(self) -> _Counts:
+    def _count(self) -> _CountsAround:
         runner, now = self._runner, self._core.clock.now()
         backlogs = [(source, _backlog_of(source)) for source in self._sources]
         known = [(sum(source.items_out.values()), backlog) for source, backlog in backlogs if backlog is not None]
-        return _Counts(
+        return _CountsAround(
             at=self._core.held_clock.now(),
             worked=runner.seconds_run(now),
             calls=runner.done,
@@ -232,13 +232,13 @@ def _note_delay(delays: list[float], clock: Clock, due: float) -> None:
     delays.append(max(0.0, clock.now() - due))
 
 
-def _has_filled_up(leg: list[_Counts]) -> bool:
+def _has_filled_up(leg: list[_CountsAround]) -> bool:
     """Return whether the backlog has ended at its highest value and stood there, as that of a full buffer does."""
     backlogs = [each.backlog or 0 for each in leg]
     return backlogs[-2:] == [max(backlogs)] * 2
 
 
-def _growth_until_full(leg: list[_Counts]) -> float:
+def _growth_until_full(leg: list[_CountsAround]) -> float:
     """Return by how many items a second the backlog grew while it had room; 0 if that went too fast to be seen."""
     rising = [(each.at, each.backlog or 0) for each in takewhile(lambda each: each.backlog != leg[-1].backlog, leg)]
     if not rising:

@@ -6,7 +6,7 @@ loop) calls `take_turns` with a deadline, and gets back facts: what happened mea
 Nodes are numbered from the sources to the sinks, and a set of nodes is an int with one bit for each. Whoever changes a
 node's channels sets its bit in `changed`. The core then assesses that node again, and sets its bit in `runnable` if it
 has input and room for output. The node furthest downstream runs first, so items leave before new ones come in. Sources
-also need credit, which `Admission` grants so that few items are in flight.
+also need credit, which `SourceAdmission` grants so that few items are in flight.
 
 The base classes add barriers with their snapshots, and the collecting of facts. They also have `runnable`, `halted`,
 and `_in_turn`, which is set while turns are being given.
@@ -22,7 +22,7 @@ from random import Random
 
 from streamweave_lab.clock import Clock, HeldClock
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.core.admission import Admission
+from streamweave_lab.engine.core.admission import SourceAdmission
 from streamweave_lab.engine.core.barriers import BarrierTracker
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.columns.plan import Audience, ColumnPlan
@@ -32,7 +32,7 @@ from streamweave_lab.engine.core.event_time.item_watermarks import ItemWatermark
 from streamweave_lab.engine.core.event_time.spared_cuts import may_spare_cuts, sorting_by_row
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.event_time.stretches import stretches_of
-from streamweave_lab.engine.core.event_time.watermarks import Frontier, has_own_source, judge_by_row
+from streamweave_lab.engine.core.event_time.watermarks import InputFrontier, has_own_source, judge_by_row
 from streamweave_lab.engine.core.failures.clean_ups import CleanUps
 from streamweave_lab.engine.core.failures.restarts import Failing, Restarts, Supervisor
 from streamweave_lab.engine.core.interfaces import (
@@ -157,7 +157,7 @@ class Core(BarrierTracker):
         self.sources = [runner for runner in self.runners if isinstance(runner, SourceRunner)]
         self.sinks = {runner.index for runner in self.runners if isinstance(runner.node, Sink)}
         self.row_judging_windows = [self.by_name[name] for name in sorted(by_row)]
-        self.progress = Frontier(self.sinks)
+        self.progress = InputFrontier(self.sinks)
         """The frontier of the run: the event time that all sinks have reached."""
         uses = graph._field_uses_under(config)
         tell_of_uses(nodes, uses, (graph._whole or graph)._clock_binders)
@@ -173,7 +173,7 @@ class Core(BarrierTracker):
         self._plain = sum(runner.bit for runner in self.runners if type(runner) is NodeRunner and len(runner.ins) == 1)
         """Bits of ordinary nodes with one input. Only these take part in `run_downstream_now`."""
         self._deferrable_sinks = sum(runner.bit for runner in self.runners if runner.can_defer_watermarks)
-        self.admission = Admission(self)
+        self.admission = SourceAdmission(self)
         self.recent = Recent(self)
         """Takes regular readings of the counters, from which the Status computes rates."""
         self.failing: list[Failing] = []

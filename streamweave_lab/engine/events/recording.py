@@ -1,9 +1,9 @@
 """Connect a run to its *record*: the history of Statuses and events that a store keeps next to the checkpoints.
 
-A Recording owns two helpers, each with a thread: a Recorder samples the run's Status, and a Writer writes the samples
-to the store. The run calls, in this order:
+A RunRecording owns two helpers, each with a thread: a Recorder samples the run's Status, and a RecordWriter writes the
+samples to the store. The run calls, in this order:
 
-1. `keep_in` and `open`. The Writer reads how the previous run ended, which becomes the event run.previous.
+1. `keep_in` and `open`. The RecordWriter reads how the previous run ended, which becomes the event run.previous.
 2. `begin`, when the start can no longer be refused. Only now is anything written.
 3. `end` and `written`.
 
@@ -32,7 +32,7 @@ from streamweave_lab.recording.archive import RunArchive
 from streamweave_lab.recording.entries import last_heartbeat
 from streamweave_lab.recording.reading import Record, RecordedRun
 from streamweave_lab.recording.recorder import Recorder
-from streamweave_lab.recording.writer import FIRST_SECONDS, LAST_SECONDS, RecordTarget, Writer
+from streamweave_lab.recording.writer import FIRST_SECONDS, LAST_SECONDS, RecordTarget, RecordWriter
 from streamweave_lab.showing import byte_size, printable, show
 from streamweave_lab.state.record_storage import RecordStorage, record_storage_of
 from streamweave_lab.state.store import Store
@@ -65,7 +65,7 @@ def record_bytes(record: object, *, has_store: bool = True, needs: str = "record
     return size
 
 
-class _RunParts(Protocol):
+class _RecordedParts(Protocol):
     """The attributes of the recorded run: an Execution, or the coordinator of a run on workers."""
 
     name: str
@@ -74,14 +74,14 @@ class _RunParts(Protocol):
     trends: TrendWatch
 
 
-class Recording:
+class RunRecording:
     """Makes the record of one run. If no store keeps a record, nothing is sampled until `keep_recent` is called.
 
     `status(run)` returns the run's Status. `run` is held only weakly. Call the methods on the run's `loop`.
     """
 
     def __init__(
-        self, run: _RunParts, status: Callable[[Any], Status], loop: asyncio.AbstractEventLoop | None = None
+        self, run: _RecordedParts, status: Callable[[Any], Status], loop: asyncio.AbstractEventLoop | None = None
     ) -> None:
         self._run = ref(run)
         self._status = status
@@ -93,7 +93,7 @@ class Recording:
         """None if no record is written."""
         self._target_in: Callable[[RecordStorage, str], RecordTarget]
         """Says where and when to write, given the storage and the graph. Made by `keep_in`."""
-        self._writer: Writer | None = None
+        self._writer: RecordWriter | None = None
         self._recorder: Recorder | None = None
         self._has_warned = False
         self._skips_last_wait = False
@@ -108,7 +108,7 @@ class Recording:
 
         `has_lease()` says whether the run may write there now. `checkpoint_bytes()` is the size of its last checkpoint.
         """
-        self.store = store if limit and HAS_THREADS else None  # the Writer is a thread
+        self.store = store if limit and HAS_THREADS else None  # the RecordWriter is a thread
         self._target_in = lambda storage, graph: RecordTarget(storage, graph, limit, has_lease, checkpoint_bytes)
 
     def open(self) -> None:
@@ -122,7 +122,7 @@ class Recording:
             return
         if storage is None or run is None:
             return
-        writer = Writer(self._target_in(storage, run.name), notify=self._add_pending_events_soon)
+        writer = RecordWriter(self._target_in(storage, run.name), notify=self._add_pending_events_soon)
         with self._lock:
             self._writer = writer
             self._ensure_recorder(run).writer = writer
@@ -213,7 +213,7 @@ class Recording:
         number = self.archive.in_memory.number if self._writer is None else self._writer.number
         return RecordedRun(entries, replace(end, number=number or 1))
 
-    def _ensure_recorder(self, run: _RunParts) -> Recorder:
+    def _ensure_recorder(self, run: _RecordedParts) -> Recorder:
         """Return the recorder. A new one gets the events so far, and all later ones. Call this with the lock."""
         if self._recorder is None:
             self._recorder = Recorder(self._read_status, after_sample=self._check_writer)

@@ -43,7 +43,7 @@ _MAY_HAVE_SECRET = re.compile(rf"""://\S*[@?]|(?:{TELLING_WORDS})\w*["']?\s*[=:]
 
 
 @dataclass(frozen=True)
-class Start:
+class StartCall:
     """How `Graph.start` was called."""
 
     options: Mapping[str, Any] = field(default_factory=dict)
@@ -65,7 +65,7 @@ def noting_start(start: Callable[P, R]) -> Callable[P, R]:
         with optional("quoting cells after a failure"):
             cells = cells_until(caller)
         run = start(*args, **options)
-        run._start = Start(repeated, tuple(cells), caller.f_lineno)
+        run._start = StartCall(repeated, tuple(cells), caller.f_lineno)
         return run
 
     return start_and_note
@@ -76,7 +76,7 @@ class StartLines:
 
     def __init__(self, run: BaseRun, node: str, *, resumes: bool) -> None:
         self._run, self._node, self._resumes = run, node, resumes
-        self._start = run._start or Start()
+        self._start = run._start or StartCall()
         usual = {"run": run, "sw": sys.modules[PACKAGE]}
         self._variables: dict[str, Any] = dict(variables() or usual)
         self._sw = self._name_of(sys.modules[PACKAGE]) or f'__import__("{PACKAGE}")'

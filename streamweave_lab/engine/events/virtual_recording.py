@@ -11,13 +11,13 @@ from concurrent.futures import Future, wait
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.events.recording import Recording
+from streamweave_lab.engine.events.recording import RunRecording
 from streamweave_lab.recording.writer import LAST_SECONDS
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
 
 
-class VirtualRecording(Recording):
+class VirtualRecording(RunRecording):
     """Records real times, and waits by blocking: a wait on the run's loop would let its virtual time jump."""
 
     def __init__(self, run: Any, status: Callable[[Any], Status]) -> None:

@@ -21,7 +21,7 @@ from streamweave_lab.status.ending import failed_at, failure_of
 from streamweave_lab.status.losses import with_advice
 from streamweave_lab.tracebacks.debugger import can_debug
 from streamweave_lab.tracebacks.frames import failing_call
-from streamweave_lab.tracebacks.own_line import Owner, owner_of
+from streamweave_lab.tracebacks.own_line import CodeOwner, owner_of
 
 _MAX_FRAMES = 5
 _FRAME_WITH_CODE = re.compile(r'File "([^"]+)", line (\d+), in (.+)\n +(?!File ")(.+)')
@@ -42,7 +42,7 @@ class OwnLine:
 
 
 @dataclass(frozen=True)
-class Way:
+class WayOn:
     """One way on: its name, what to do in a sentence or two, and the code for it."""
 
     title: str
@@ -62,7 +62,7 @@ class FailureHelp:
     kept: str
     """The message about the state that is kept; "" if there is none."""
     losses: str
-    ways: tuple[Way, ...]
+    ways: tuple[WayOn, ...]
 
 
 def failure_help(run: object, status: Status) -> FailureHelp | None:
@@ -108,23 +108,24 @@ def _lines_in(traceback: str) -> list[OwnLine]:
     return [
         OwnLine(PurePath(file).name, int(number), function, code)
         for file, number, function, code in frames
-        if owner_of(file) in (Owner.USER, Owner.GENERATED)  # a script without .py that is not here looks generated
+        if owner_of(file)
+        in (CodeOwner.USER, CodeOwner.GENERATED)  # a script without .py that is not here looks generated
     ]
 
 
-def _ways(run: BaseRun, failed: EventStatus, line: OwnLine | None, cell: str, *, resumes: bool) -> list[Way]:
+def _ways(run: BaseRun, failed: EventStatus, line: OwnLine | None, cell: str, *, resumes: bool) -> list[WayOn]:
     """Return the ways that apply. `cell` has the user's `line`."""
     failure, code = run.failure, StartLines(run, failed.node or "", resumes=resumes)
     verb = "resume" if resumes else "start again"
-    ways = [Way(f"Correct and {verb}", *_correcting(code, line, cell))]
+    ways = [WayOn(f"Correct and {verb}", *_correcting(code, line, cell))]
     has_item = failed.item is not None and failed.node in run.graph.nodes
     if failure is not None and has_item and is_fault_of_item(failure.error):
         lines, sink = code.setting_aside()
         text = f"They go to {sink}, each with its error." if sink else "They are dropped, and counted as losses."
         text += " Put this in place of the start." if reruns_cells() else ""
-        ways.append(Way(f"{'Set such items aside' if sink else 'Skip such items'} and {verb}", text, lines))
+        ways.append(WayOn(f"{'Set such items aside' if sink else 'Skip such items'} and {verb}", text, lines))
     if failure is not None and can_debug(failure):
-        ways.append(Way("Debug", "The debugger opens in the failing call; q leaves it.", f"{code.run}.debug()"))
+        ways.append(WayOn("Debug", "The debugger opens in the failing call; q leaves it.", f"{code.run}.debug()"))
     return ways
 
 

@@ -37,7 +37,7 @@ Convert = Callable[[str], Any]
 
 
 @dataclass(frozen=True)
-class Version:
+class GraphVersion:
     """A graph with its settings and tuning."""
 
     graph: Graph
@@ -47,16 +47,16 @@ class Version:
 
 
 @dataclass(frozen=True)
-class Change:
+class ProposedChange:
     """A version that is to take the place of the present one."""
 
-    old: Version
-    new: Version
+    old: GraphVersion
+    new: GraphVersion
     described: tuple[str, ...]
     notes: tuple[str, ...]
 
 
-def change_of(old: Version, given: Mapping[str, Any] | Config | Graph, code: Mapping[str, str]) -> Change:
+def change_of(old: GraphVersion, given: Mapping[str, Any] | Config | Graph, code: Mapping[str, str]) -> ProposedChange:
     """Return the change that the user means. `code` has the fingerprints of the nodes when the run began.
 
     Raises: ConfigError, as `configure` would refuse it; GraphError; TypeError.
@@ -73,8 +73,8 @@ def change_of(old: Version, given: Mapping[str, Any] | Config | Graph, code: Map
     plan = plan_for_graph(graph, present, config, plan)
     if plan.refused:
         raise ConfigError(f"the preview of run {graph.name!r}", plan.refused)
-    new = Version(graph, config if plan.changes else old.config)
-    return Change(old, new, tuple(map(str, plan.changes)) or ("no change",), (*plan.notes, *_of_pace(old, new)))
+    new = GraphVersion(graph, config if plan.changes else old.config)
+    return ProposedChange(old, new, tuple(map(str, plan.changes)) or ("no change",), (*plan.notes, *_of_pace(old, new)))
 
 
 def _changed(graph: Graph, given: Mapping[str, Any] | Config, present: Config) -> Config:
@@ -95,14 +95,14 @@ def _changed(graph: Graph, given: Mapping[str, Any] | Config, present: Config) -
     return with_node_names(graph, config)
 
 
-def _edit(old: Version, graph: Graph, code: Mapping[str, str]) -> Change:
+def _edit(old: GraphVersion, graph: Graph, code: Mapping[str, str]) -> ProposedChange:
     sources = [node.name for node in graph if isinstance(node, Source)]
     if unknown := [name for name in sources if not isinstance(old.graph.nodes.get(name), Source)]:
         raise GraphError(
             f"run {old.graph.name!r} has no source {', '.join(map(repr, unknown))}, and a preview has only the items "
             f"that the run reads; keep the names of its sources, or try the new graph with trace()"
         )
-    new = Version(graph, _config_for(graph, old))
+    new = GraphVersion(graph, _config_for(graph, old))
     edited = [name for name, mark in Definitions(graph).fingerprints().items() if code.get(name, mark) != mark]
     described = [f"edited: {', '.join(edited)}"] if edited else []
     described += describe_node_changes(old.graph.nodes, graph)
@@ -119,10 +119,12 @@ def _edit(old: Version, graph: Graph, code: Mapping[str, str]) -> Change:
             notes.append(f"{name} may give its column {column!r} another type in the edited graph than it has here.")
         else:
             conversions.setdefault(name, {})[column] = convert
-    return Change(old, replace(new, conversions=conversions), tuple(described) or ("another graph",), tuple(notes))
+    return ProposedChange(
+        old, replace(new, conversions=conversions), tuple(described) or ("another graph",), tuple(notes)
+    )
 
 
-def _config_for(graph: Graph, old: Version) -> Config | None:
+def _config_for(graph: Graph, old: GraphVersion) -> Config | None:
     """Return what the run was started with, as far as `graph` has it, and with the values that a resume keeps."""
     present = old.config
     if present is None:
@@ -141,7 +143,7 @@ def _config_for(graph: Graph, old: Version) -> Config | None:
     return config_for_start(graph, carry(saved, graph, layers.build(title="the edited graph")).config)
 
 
-def _of_pace(old: Version, new: Version) -> Iterator[str]:
+def _of_pace(old: GraphVersion, new: GraphVersion) -> Iterator[str]:
     """Yield a note for each tuned argument that decides only when a source's items come."""
     before, after = tuning_of(old.config), tuning_of(new.config)
     for source in (node.name for node in new.graph if isinstance(node, Source)):
@@ -150,7 +152,7 @@ def _of_pace(old: Version, new: Version) -> Iterator[str]:
                 yield f"{source}.{name} has no effect here: the items come when the run has read them."
 
 
-def _retyped_columns(old: Version, new: Version) -> Iterator[tuple[str, str, Convert | None]]:
+def _retyped_columns(old: GraphVersion, new: GraphVersion) -> Iterator[tuple[str, str, Convert | None]]:
     """Yield each source and column of texts that it would convert otherwise in the edited graph, and how, if known."""
     old_uses = old.graph._field_uses_under(old.config)
     for name, uses in new.graph._field_uses_under(new.config).items():
@@ -163,7 +165,7 @@ def _retyped_columns(old: Version, new: Version) -> Iterator[tuple[str, str, Con
 
 
 def first_states(
-    change: Change, snapshots: Mapping[str, NodeSnapshot], notes: list[str]
+    change: ProposedChange, snapshots: Mapping[str, NodeSnapshot], notes: list[str]
 ) -> tuple[Mapping[str, NodeSnapshot], Mapping[str, NodeSnapshot]]:
     """Return the snapshots from which the old and the new version begin. They share nothing that can change.
 

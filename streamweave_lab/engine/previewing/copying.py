@@ -29,7 +29,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.operators.contents.memory import memory_of
-from streamweave_lab.operators.values.copies import Copier, TooLargeError, copying_snapshot
+from streamweave_lab.operators.values.copies import Copier, OverBudgetError, copying_snapshot
 from streamweave_lab.showing import byte_size, duration, some_of
 
 MOST_STATE_BYTES = 256_000_000
@@ -55,7 +55,7 @@ class Event(NamedTuple):
 
 
 def copy_of_items(items: Sequence[Any]) -> list[Any]:
-    """Return a deep copy that shares only handles, such as connections. Raises: TooLargeError."""
+    """Return a deep copy that shares only handles, such as connections. Raises: OverBudgetError."""
     copied: list[Any] = Copier("sent", _MOST_ENTRIES).with_cycles(items)
     return copied
 
@@ -66,7 +66,7 @@ def place_in(snapshot: NodeSnapshot) -> NodeSnapshot:
     return replace(snapshot, state=None, marks=marks, position=None if snapshot.position is None else 0)
 
 
-class Copy:
+class RunCopy:
     """The state of a run and its next items. Use it on the run's loop until `take` has returned."""
 
     def __init__(self, run: Execution, most_items: int, with_state: Collection[str]) -> None:
@@ -216,7 +216,7 @@ class Copy:
             wanted = items[: self._most_items - self.items]
             copies = copy_of_items(wanted.tolist() if isinstance(wanted, InColumns) else wanted)
             self._bytes += memory_of([copies])
-        except TooLargeError:
+        except OverBudgetError:
             self._bytes = MOST_ITEM_BYTES + 1
         except user_failure() as error:
             self.ended_early = f"an item of {source.node.name} cannot be copied ({self._run.error_shown(error)})"
@@ -250,7 +250,7 @@ class _StateCopier(Watcher):
 
 
 class _SourceCopier(Watcher):
-    def __init__(self, copy: Copy, source: SourceRunner) -> None:
+    def __init__(self, copy: RunCopy, source: SourceRunner) -> None:
         self._write = partial(copy.write, source)
         self._source = source
 

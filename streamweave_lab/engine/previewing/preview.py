@@ -22,10 +22,10 @@ from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.previewing.answer import SHOWN_ROWS, Preview, RowText, RowTexts, SinkPreview
-from streamweave_lab.engine.previewing.change import Change, Version, change_of, first_states
-from streamweave_lab.engine.previewing.copying import Copy
+from streamweave_lab.engine.previewing.change import GraphVersion, ProposedChange, change_of, first_states
+from streamweave_lab.engine.previewing.copying import RunCopy
 from streamweave_lab.engine.previewing.differences import Sent, changes_each_item, compare, differing_nodes
-from streamweave_lab.engine.previewing.trial import Side, Trial, stops_of
+from streamweave_lab.engine.previewing.trial import PreviewTrial, TrialSide, stops_of
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.engine.tracing.copies import is_sink
 from streamweave_lab.graph.facts import facts_of, has_own_code
@@ -57,26 +57,26 @@ async def preview(
     if calls:
         refuse_in_browser("a preview with calls=True", "threads", "leave calls= out")
     began = run.core.clock.now()
-    change = change_of(Version(run.graph, run.config), given, code_at_the_start(run.core))
+    change = change_of(GraphVersion(run.graph, run.config), given, code_at_the_start(run.core))
     versions = change.old, change.new
     stops = [stops_of(version.graph, calls=calls) for version in versions]
     needless = stops[0].keys() & stops[1].keys()
     steps = [each.name for each in run.graph if each.inputs and not is_sink(each) and each.name not in needless]
-    copy = Copy(run, items, steps)
+    copy = RunCopy(run, items, steps)
     await copy.take(seconds / 2)
-    old, new = (Side(version, each, run.core) for version, each in zip(versions, stops, strict=True))
+    old, new = (TrialSide(version, each, run.core) for version, each in zip(versions, stops, strict=True))
     report = _Report(run, change, copy, (old, new))
     if not copy.has_state:
         return report.without_trial()
     left = max(_LEAST_SECONDS, seconds - (run.core.clock.now() - began))
-    trial = Trial((old, new), copy.tape, copy.began_at, SYSTEM_CLOCK.now() + _SHARE_FOR_ITEMS * left)
+    trial = PreviewTrial((old, new), copy.tape, copy.began_at, SYSTEM_CLOCK.now() + _SHARE_FOR_ITEMS * left)
     await _try(trial, lambda: trial.run(first_states(change, copy.snapshots, copy.notes)), left, report)
     answer = in_thread(partial(report.of, trial), "streamweave preview")
     await _is_done_within(answer, inf)
     return answer.result()
 
 
-async def _try(trial: Trial, work: Callable[[], None], seconds: float, report: _Report) -> None:
+async def _try(trial: PreviewTrial, work: Callable[[], None], seconds: float, report: _Report) -> None:
     """Do the work of the trial in a thread. End it after `seconds`, or when the caller gives up."""
     lock, working = threading.Lock(), list[int]()
 
@@ -127,7 +127,9 @@ def _interrupt(thread: int) -> None:
 class _Report:
     """Makes the answer. Every text passes the graphs' `redact`, and has the secrets of both versions masked."""
 
-    def __init__(self, run: Execution, change: Change, copy: Copy, sides: tuple[Side, Side]) -> None:
+    def __init__(
+        self, run: Execution, change: ProposedChange, copy: RunCopy, sides: tuple[TrialSide, TrialSide]
+    ) -> None:
         self._change, self._copy, self._sides = change, copy, sides
         secrets = shallow_copy(run.secrets)
         secrets.learn(change.new.config, change.new.graph)
@@ -151,7 +153,7 @@ class _Report:
         sinks = {name: SinkPreview(name) for side in self._sides for name in side.rows}
         return self._preview(f"Nothing was tried, because {why}.", sinks=sinks, ended_early=why, complete=False)
 
-    def of(self, trial: Trial) -> Preview:
+    def of(self, trial: PreviewTrial) -> Preview:
         """Compare the two versions."""
         old, new = self._sides
         sent: list[Sent] = [(side.graph, side.digests.copy()) for side in self._sides]

@@ -24,9 +24,9 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.core.watchers.state_size import state_bytes_of
-from streamweave_lab.engine.event_loop import Scheduler
+from streamweave_lab.engine.event_loop import LoopScheduler
 from streamweave_lab.engine.previewing import copying
-from streamweave_lab.engine.previewing.change import Convert, Version
+from streamweave_lab.engine.previewing.change import Convert, GraphVersion
 from streamweave_lab.engine.previewing.copying import Event, copy_of_items
 from streamweave_lab.engine.previewing.differences import digest_of
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners
@@ -44,7 +44,7 @@ from streamweave_lab.graph.on_columns import as_rows
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import nodes_before
 from streamweave_lab.operators.contents.memory import memory_of
-from streamweave_lab.operators.values.copies import TooLargeError
+from streamweave_lab.operators.values.copies import OverBudgetError
 from streamweave_lab.showing import byte_size
 from streamweave_lab.state.committing import Committing
 
@@ -131,10 +131,10 @@ class _Clock(VirtualClock):
         return self._began_at + self.now()
 
 
-class _Port(PortListener):
+class _SummedPort(PortListener):
     """Sums up what leaves by a port, and keeps a copy for each sink that gets it."""
 
-    def __init__(self, side: Side, port: str, sinks: list[str]) -> None:
+    def __init__(self, side: TrialSide, port: str, sinks: list[str]) -> None:
         self._side, self._port, self._sinks = side, port, sinks
 
     def put(self, batch: Batch) -> None:
@@ -144,12 +144,12 @@ class _Port(PortListener):
             self._side.keep(self._sinks, rows.items)
 
 
-class Side:
+class TrialSide:
     """One version at work, and what it has sent so far. Make it on the run's loop, and use it in the trial's thread."""
 
     core: Core
 
-    def __init__(self, version: Version, stops: Mapping[str, str], read_by: Core) -> None:
+    def __init__(self, version: GraphVersion, stops: Mapping[str, str], read_by: Core) -> None:
         self.graph, self._config, self.stops = version.graph, version.config, stops
         self._conversions = version.conversions
         self.rows: dict[str, list[Any]] = {
@@ -182,7 +182,7 @@ class Side:
         ports = (edge.source for edge in self.graph.edges if edge.target.node.name == sink)
         return {repr(port) for port in ports if port.node.name in self.stops}
 
-    def open(self, host: Scheduler, snapshots: Mapping[str, NodeSnapshot], home: asyncio.AbstractEventLoop) -> None:
+    def open(self, host: LoopScheduler, snapshots: Mapping[str, NodeSnapshot], home: asyncio.AbstractEventLoop) -> None:
         """Open and restore the nodes. `home` is the run's loop. Raises: StateError, ConfigError."""
         self.core = core = _TrialCore(self.graph, self._nodes, host.clock, host, _BATCH_ITEMS, self._config)
         self.runners = core.by_name
@@ -191,7 +191,7 @@ class Side:
         for edge in self.graph.edges:
             _, sinks = ports.setdefault(repr(edge.source), (edge.source, []))
             sinks += [name] if (name := edge.target.node.name) in self.rows else []
-        attach_listeners(core, [(out, _Port(self, name, sinks)) for name, (out, sinks) in ports.items()])
+        attach_listeners(core, [(out, _SummedPort(self, name, sinks)) for name, (out, sinks) in ports.items()])
         for runner in core.runners:
             if runner.node.awaits:
                 _await_at(home, runner)
@@ -232,7 +232,7 @@ class Side:
         """Keep rows for these sinks, as they are now."""
         try:
             copies = copy_of_items(items)
-        except TooLargeError:
+        except OverBudgetError:
             copies = items
         self._bytes += memory_of([copies])
         for name in sinks:
@@ -281,10 +281,12 @@ def _await_at(home: asyncio.AbstractEventLoop, runner: Any) -> None:
     vars(owner)[name] = partial(at_home, getattr(owner, name))
 
 
-class Trial:
+class PreviewTrial:
     """Gives both versions the tape. Until the real time `last_item_at` they get items; then their input ends."""
 
-    def __init__(self, sides: tuple[Side, Side], tape: Sequence[Event], began_at: float, last_item_at: float) -> None:
+    def __init__(
+        self, sides: tuple[TrialSide, TrialSide], tape: Sequence[Event], began_at: float, last_item_at: float
+    ) -> None:
         self.sides = sides
         self._tape = tape
         self._clock = _Clock(began_at)
@@ -303,11 +305,11 @@ class Trial:
             loop = VirtualLoop(self._clock)
             loop.serves_program = True
             try:
-                loop.run_until_complete(self._run(Scheduler(loop, self._clock), states))
+                loop.run_until_complete(self._run(LoopScheduler(loop, self._clock), states))
             finally:
                 loop.close()
 
-    async def _run(self, host: Scheduler, states: Sequence[Mapping[str, NodeSnapshot]]) -> None:
+    async def _run(self, host: LoopScheduler, states: Sequence[Mapping[str, NodeSnapshot]]) -> None:
         try:
             for side, snapshots in zip(self.sides, states, strict=True):
                 side.open(host, snapshots, self._home)

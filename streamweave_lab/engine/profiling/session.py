@@ -55,7 +55,7 @@ _THREAD_ENTRY_POINTS = (call_each.__code__, outcome_of.__code__)
 """A thread of the node is at work if one of these is on its stack; else it waits for the next call."""
 
 
-class Measurement(NamedTuple):
+class ProfileResult(NamedTuple):
     """The result of a profile. All times are in seconds."""
 
     seconds: float
@@ -73,7 +73,7 @@ def works_in_processes(runner: NodeRunner) -> bool:
     return isinstance(runner, WorkersRunner) and runner.has_processes
 
 
-async def measure(run: Execution, runner: NodeRunner, seconds: float) -> Measurement:
+async def measure(run: Execution, runner: NodeRunner, seconds: float) -> ProfileResult:
     """Profile the node that `runner` drives for `seconds`, or until it ends."""
     refuse_in_browser("a profile", "threads and signals")
     # While the core has observers, it calls each node by itself: never fused with its neighbours, nor from their tasks.
@@ -109,7 +109,7 @@ class _Session:
         """The idents of all threads in which the node's code may run."""
         self._random = Random()  # noqa: S311 - for pauses
 
-    async def measure(self, seconds: float) -> Measurement:
+    async def measure(self, seconds: float) -> ProfileResult:
         runner = self._runner
         began = self._clock.now()
         run_seconds_before = runner.seconds_run(began)
@@ -129,7 +129,7 @@ class _Session:
         computing = await self._trace(samples, trace_seconds)
         total_seconds = self._clock.now() - began
         scale = total_seconds / sampling_seconds
-        return Measurement(
+        return ProfileResult(
             seconds=total_seconds,
             busy=scale * busy,
             on_loop=scale * self._seconds_in_tasks,

@@ -23,26 +23,26 @@ from streamweave_lab.engine.profiling.stacks import LIBRARY, PACKAGE, SCHEDULER,
 from streamweave_lab.graph.node import Node
 from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.platforms.hosts import cell_name
-from streamweave_lab.tracebacks.own_line import Owner, owner_of
+from streamweave_lab.tracebacks.own_line import CodeOwner, owner_of
 
 _GENERATED_FILES = ("<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
 """How the file names of generated code begin, as that of dataclasses. They would tell the user nothing."""
 
 
-class Source(NamedTuple):
+class SourceText(NamedTuple):
     """A file or a notebook's cell."""
 
     name: str
     lines: list[str]
 
 
-SENT: dict[str, Source] = {}
+SENT: dict[str, SourceText] = {}
 """In a worker: the cells and scripts whose functions it was sent, by the file names in their code."""
 
 
-def source_of(file: str) -> Source:
+def source_of(file: str) -> SourceText:
     """Return the source that has this file name in code. It has no lines if they cannot be found."""
-    return SENT.get(file) or Source(_name_of(file), linecache.getlines(file))
+    return SENT.get(file) or SourceText(_name_of(file), linecache.getlines(file))
 
 
 def _name_of(file: str) -> str:
@@ -60,10 +60,12 @@ def own_line_of(thread: int, node: Node | None) -> str | None:
     return f"{_name_of(spot.code.co_filename)}, line {spot.line}, in {spot.code.co_name}"
 
 
-def own_sources(files: Iterable[str]) -> dict[str, Source]:
+def own_sources(files: Iterable[str]) -> dict[str, SourceText]:
     """Return the sources of those files that are the user's."""
     owners = Owners(owner_rules_for(None))
-    return {file: source_of(file) for file in files if owners[file] == USER and owner_of(file) is not Owner.COMPILED}
+    return {
+        file: source_of(file) for file in files if owners[file] == USER and owner_of(file) is not CodeOwner.COMPILED
+    }
 
 
 @lru_cache(maxsize=256)

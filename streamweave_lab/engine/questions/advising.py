@@ -56,12 +56,12 @@ class Advising(Asking, Protocol):
         Raises: TypeError for anything but one Advice; ValueError if the run has its values, or greater ones, already;
         ConfigError if the change is refused; IllegalMoveError if the run has ended.
         """
-        from streamweave_lab.status.advice import Trial
+        from streamweave_lab.status.advice import AdviceTrial
 
         seconds = as_seconds("try_advice", "timeout", timeout)
         before = self.status()
         _check(advice, before)
-        trial = Trial(advice, before)
+        trial = AdviceTrial(advice, before)
         loop = asyncio.get_running_loop()
         deadline = loop.time() + seconds
         tuning = loop.create_task(_tune(self, advice, min(advice.verify, seconds)))

@@ -23,7 +23,7 @@ from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.threads import outcome_of
-from streamweave_lab.tracebacks.own_line import Owner, owner_of
+from streamweave_lab.tracebacks.own_line import CodeOwner, owner_of
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
@@ -134,9 +134,9 @@ def _is_shown(code: CodeType, *, is_given: bool) -> bool:
     """Leave out this package's code; and Python's wrappers and the methods of dataclasses, unless they were given."""
     owner = owner_of(code.co_filename)
     if is_given:
-        return owner is not Owner.PACKAGE
+        return owner is not CodeOwner.PACKAGE
     # Under `python -c`, generated methods have the same file name as the user's program.
-    return owner in (Owner.USER, Owner.THIRD_PARTY) and code.co_filename != "<string>"
+    return owner in (CodeOwner.USER, CodeOwner.THIRD_PARTY) and code.co_filename != "<string>"
 
 
 def _masked(found: Written, lines: list[str], secrets: Secrets) -> str:

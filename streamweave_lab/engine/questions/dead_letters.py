@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.slices import run_in_slices
 from streamweave_lab.engine.repair.choice import Choice, why_no_dead_letters
-from streamweave_lab.engine.repair.ways import Way, whole_graph
+from streamweave_lab.engine.repair.ways import LetterWay, whole_graph
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.operators.dead_letters.groups import Letters, summed
 
@@ -46,7 +46,7 @@ class DeadLettersQuestion(NodeQuestion[Letters]):
 
         def is_late(failure: Failure[Any]) -> bool:
             if failure.node not in why_late:
-                why_late[failure.node] = Way(run, self.node, failure.node).why_late()
+                why_late[failure.node] = LetterWay(run, self.node, failure.node).why_late()
             return bool(why_late[failure.node](failure))
 
         def describe(failure: Failure[Any]) -> tuple[str, str]:

@@ -167,7 +167,7 @@ class _LatestItems(PortListener):
             yield from reversed(list(zip(tail.items, times, strict=False)))
 
 
-class Reader(_LatestItems):
+class PeekListener(_LatestItems):
     """The listener of one reader.
 
     Without a search text it keeps the last items, and writes them as text in `take`. With one, it must search each
@@ -269,7 +269,7 @@ class Reader(_LatestItems):
 
 
 class _Attached(NamedTuple):
-    reader: Reader
+    reader: PeekListener
     detach: Callable[[], None]
 
 
@@ -341,7 +341,7 @@ class Peeks:
     def _add_reader(self, peek: Peek, outputs: list[Out[Any]]) -> None:
         if len(self._readers) >= MAX_READERS:
             raise ValueError(f"{MAX_READERS} readers already follow the items of this run; close one of them")
-        reader = Reader(peek, self._events.texts, self._budget)
+        reader = PeekListener(peek, self._events.texts, self._budget)
         for output in outputs:
             stepped = self._stepped.get(repr(output))
             if stepped is not None:

@@ -20,14 +20,14 @@ from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.execution_parts import Draining, Reloads
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.readings.diagnosis import Diagnosis, Estimates, diagnose
+from streamweave_lab.engine.readings.diagnosis import Estimates, RecentDiagnosis, diagnose
 from streamweave_lab.engine.readings.read_in_flight import workloads
 from streamweave_lab.engine.readings.read_losses import read_earlier_losses, read_losses
 from streamweave_lab.engine.readings.read_nodes import NodeReader, declared_counts
 from streamweave_lab.engine.readings.read_signals import read_signals
 from streamweave_lab.engine.readings.read_splits import read_splits
 from streamweave_lab.engine.readings.readiness import why_not_ready
-from streamweave_lab.engine.readings.summary import Summary
+from streamweave_lab.engine.readings.summary import StatusSummary
 from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.engine.reconfigure.fitting import tunable_arguments
 from streamweave_lab.engine.replacing.notebook_edits import nodes_with_old_code
@@ -64,7 +64,7 @@ def build_status(run: Execution) -> Status:
     return document(Status, **vars(reader.summary.status) | {"lag": lag, "nodes": nodes, "edges": edges})
 
 
-def read_summary(run: Execution) -> Summary:
+def read_summary(run: Execution) -> StatusSummary:
     """Return the facts about the run as a whole. Its diagnosis and progress may be a second old while it is running."""
     return _read_run(run, reuses_estimates=True).summary
 
@@ -129,7 +129,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> NodeReader:
         breakpoint=None if (point := run.breakpoint) is None else point.status(),
         incidents=judgement.incidents,
     )
-    summary = Summary(
+    summary = StatusSummary(
         status,
         losses=(*read_losses(core), *status.earlier_losses),
         splits=estimates.splits,
@@ -239,7 +239,7 @@ def _checkpoint_status(run: Execution) -> CheckpointStatus | None:
     )
 
 
-def _awaited_status(run: Execution, diagnosis: Diagnosis, now: float) -> AwaitedStatus | None:
+def _awaited_status(run: Execution, diagnosis: RecentDiagnosis, now: float) -> AwaitedStatus | None:
     """Describe the barrier under way, if any: the marker that carries a checkpoint or a change through the graph."""
     barrier = run.pending_barrier
     if barrier is None:

@@ -20,7 +20,7 @@ from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.event_time.parted_times import goes_by_event_time
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.interfaces import BLOCKED
-from streamweave_lab.engine.core.recent_counters import Reading
+from streamweave_lab.engine.core.recent_counters import CounterSample
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -60,14 +60,14 @@ _STUCK_ITEMS = 3
 """Event time is stuck if it has not advanced for `_STUCK_SECONDS`, although so many items came."""
 
 
-class Diagnosis(NamedTuple):
+class RecentDiagnosis(NamedTuple):
     """How a run has done in its last seconds. It is empty before the run has begun, and after its end."""
 
     nodes: list[NodeUse]
     """In the order of `core.runners`."""
     edges: list[EdgeUse]
     """In the order of `core.channels`."""
-    recent: Reading | None = None
+    recent: CounterSample | None = None
     """By how much the counters of the nodes and edges have grown in these seconds."""
     bottleneck: Bottleneck | None = None
     standstill: Standstill | None = None
@@ -81,7 +81,7 @@ class Estimates(NamedTuple):
 
     made_at: float
     state: str
-    diagnosis: Diagnosis
+    diagnosis: RecentDiagnosis
     progress: ProgressStatus
     splits: Mapping[str, SplitsStatus]
     signals: Mapping[str, Mapping[str, Any]]
@@ -95,13 +95,13 @@ def diagnose(
     splits: Mapping[str, SplitsStatus],
     servers: Mapping[str, ServerStatus],
     starved: float | None = None,
-) -> Diagnosis:
+) -> RecentDiagnosis:
     """Return the diagnosis of a run that is in `state`. `splits` and `servers` are by node. Call it from any thread.
 
     `starved` is that of its ProcessStatus.
     """
     if not core.begun or core.halted:
-        return Diagnosis([], [])
+        return RecentDiagnosis([], [])
     recent = core.recent.growth()
     has_rates = recent.seconds >= _MIN_OBSERVED_SECONDS and state != "paused"
     nodes = _node_uses(core, recent, has_rates=has_rates)
@@ -109,7 +109,7 @@ def diagnose(
     loop_load = sum(node.load for node in nodes if node.slots is None)  # nodes without slots work on the event loop
     unreachable = {name for name, server in servers.items() if server.is_reachable is False}
     hanging = {runner.node.name for runner in core.runners if isinstance(runner, AsyncRunner) and runner.calls.hang}
-    return Diagnosis(
+    return RecentDiagnosis(
         nodes,
         edges,
         recent,
@@ -125,11 +125,11 @@ def diagnose(
 # --- The bottleneck ---
 
 
-def _share_of_time(seconds: float, recent: Reading) -> float:
+def _share_of_time(seconds: float, recent: CounterSample) -> float:
     return min(1.0, seconds / recent.seconds)
 
 
-def _node_uses(core: Core, recent: Reading, *, has_rates: bool) -> list[NodeUse]:
+def _node_uses(core: Core, recent: CounterSample, *, has_rates: bool) -> list[NodeUse]:
     """Return for each node the share of the recent time in which it worked (load), and was not idle (occupied)."""
     uses = []
     for runner, worked_seconds, occupied_seconds in zip(core.runners, recent.worked, recent.occupied, strict=True):
@@ -142,7 +142,7 @@ def _node_uses(core: Core, recent: Reading, *, has_rates: bool) -> list[NodeUse]
     return uses
 
 
-def _edge_uses(core: Core, recent: Reading, *, has_rates: bool) -> list[EdgeUse]:
+def _edge_uses(core: Core, recent: CounterSample, *, has_rates: bool) -> list[EdgeUse]:
     """Return for each edge in which share of the recent time its sender waited for its receiver."""
     not_the_receivers_fault = waiting_for_a_source(core)
     uses = []

@@ -13,7 +13,7 @@ from math import inf
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.recent_counters import Reading
+from streamweave_lab.engine.core.recent_counters import CounterSample
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.turns import Core
@@ -22,7 +22,7 @@ from streamweave_lab.graph.batch import Barrier, Batch
 from streamweave_lab.status.diagnosis.in_flight import Workload, gain_of
 
 
-def workloads(core: Core, recent: Reading, not_reached: Container[int] | None) -> Iterator[Workload]:
+def workloads(core: Core, recent: CounterSample, not_reached: Container[int] | None) -> Iterator[Workload]:
     """Yield, from the sources downstream, the work of each node that has or will get items before a barrier.
 
     `not_reached` has the indexes of the nodes that the barrier has not reached yet. With None, the barrier is that of a
@@ -53,12 +53,12 @@ def workloads(core: Core, recent: Reading, not_reached: Container[int] | None) -
         yield Workload(runner.node.name, items, seconds_each(runner, recent, now), owed, receivers, delay)
 
 
-def seconds_each(runner: NodeRunner, recent: Reading, now: float) -> float:
+def seconds_each(runner: NodeRunner, recent: CounterSample, now: float) -> float:
     """Return the seconds that a node needs for an item when it has plenty: at full concurrency, in full batches."""
     return min(_measured_seconds_each(runner, recent, now), _seconds_each_in_full_batches(runner))
 
 
-def _measured_seconds_each(runner: NodeRunner, recent: Reading, now: float) -> float:
+def _measured_seconds_each(runner: NodeRunner, recent: CounterSample, now: float) -> float:
     """Return the seconds of work for each item that a node has finished lately."""
     worked_seconds, items_done = recent.worked[runner.index], recent.done[runner.index]
     slots = runner.items_to_fill(runner.slot_count) or 1  # how many items it can work on at once

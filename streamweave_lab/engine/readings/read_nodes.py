@@ -19,11 +19,11 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.watchers.keys import KeySampler
 from streamweave_lab.engine.execution import Execution
-from streamweave_lab.engine.readings.diagnosis import Diagnosis
+from streamweave_lab.engine.readings.diagnosis import RecentDiagnosis
 from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.engine.readings.read_in_flight import items_owed, seconds_each
 from streamweave_lab.engine.readings.read_splits import newest_of
-from streamweave_lab.engine.readings.summary import Summary
+from streamweave_lab.engine.readings.summary import StatusSummary
 from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
 from streamweave_lab.errors import user_failure
@@ -51,7 +51,9 @@ def declared_counts(runner: NodeRunner) -> dict[str, int | None]:
 class NodeReader:
     """Reads the nodes and edges of a run for one Status, whose facts about the whole run are in `summary` already."""
 
-    def __init__(self, run: Execution, summary: Summary, diagnosis: Diagnosis, now: float, *, has_ended: bool) -> None:
+    def __init__(
+        self, run: Execution, summary: StatusSummary, diagnosis: RecentDiagnosis, now: float, *, has_ended: bool
+    ) -> None:
         self._run = run
         self.summary = summary
         self._diagnosis = diagnosis

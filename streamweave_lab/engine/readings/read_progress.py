@@ -24,7 +24,7 @@ from streamweave_lab.status.progress import ProgressMeter
 from streamweave_lab.status.work import Input, Stage, input_of
 
 
-class _Edge(NamedTuple):
+class _CountedEdge(NamedTuple):
     """An edge into a node, with the counters of the items sent on it and of those that have arrived."""
 
     sender: str
@@ -38,7 +38,7 @@ class _Receiver(NamedTuple):
     """A node with inputs, and the facts about it that never change."""
 
     runner: NodeRunner
-    edges: list[_Edge]
+    edges: list[_CountedEdge]
     may_hold_unfinished: bool
     """Whether it can have unfinished items while the scheduler is not calling it."""
     caught_up_stage: Stage | None
@@ -122,7 +122,7 @@ class ProgressReader:
     def _receivers(self) -> list[_Receiver]:
         """The nodes that have inputs, from the sources downstream."""
         edge_by_channel = {
-            channel: _Edge(runner.node.name, runner.items_out, port, channel)
+            channel: _CountedEdge(runner.node.name, runner.items_out, port, channel)
             for runner in self._core.runners
             for port, channels in runner.outs.items()
             for channel in channels

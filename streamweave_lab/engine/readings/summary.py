@@ -2,7 +2,7 @@
 
 The console reads its run four times a second. For a run in this process, building every node and edge of a Status that
 often would be too slow, so it calls `read_summary` in `build_status.py`. For any other run it has a whole Status, and
-calls `summary_of`. The code that draws gets a `Summary` either way.
+calls `summary_of`. The code that draws gets a `StatusSummary` either way.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from streamweave_lab.status.shards.splits import splits_of
 from streamweave_lab.status.signals.gauges import SIGNALS
 
 
-class Summary(NamedTuple):
+class StatusSummary(NamedTuple):
     """A Status that may lack its nodes and edges, and the few facts of nodes that are needed anyway.
 
     The mappings are by the name of the node, and have only the nodes to which they apply.
@@ -44,9 +44,9 @@ class Summary(NamedTuple):
     """Of every node: the `SIGNALS`, by their fields. They may be a second old."""
 
 
-def summary_of(status: Status) -> Summary:
+def summary_of(status: Status) -> StatusSummary:
     """Return the summary of a whole Status."""
-    return Summary(
+    return StatusSummary(
         status,
         losses=(*status.own_losses, *status.earlier_losses),
         splits=splits_of(status),

@@ -41,9 +41,9 @@ from streamweave_lab.engine.reconfigure.fitting import plan_for_graph, with_node
 from streamweave_lab.engine.reconfigure.lasting import with_lasting_values
 from streamweave_lab.engine.reconfigure.requests import ConfigRequest, request_rollback
 from streamweave_lab.engine.reconfigure.saved_changes import SAVED_VERSIONS, SavedChanges, SavedConfig, facts_about
-from streamweave_lab.engine.reconfigure.target import ConfigTarget, Proposal, Refused, why_not_now
+from streamweave_lab.engine.reconfigure.target import ConfigTarget, Proposal, RefusedProposal, why_not_now
 from streamweave_lab.engine.reconfigure.unused_fields import describe_ineffective_changes
-from streamweave_lab.engine.reconfigure.verify import Health, Verdict, baseline, regressions, setbacks
+from streamweave_lab.engine.reconfigure.verify import HealthReading, WatchVerdict, baseline, regressions, setbacks
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.timers import sleep_until
 from streamweave_lab.errors import ConfigError, user_failure
@@ -70,7 +70,7 @@ class RunParts(Protocol):
 class _Before(NamedTuple):
     """The run before a change: how it usually did, and the version to which it returns if it does worse."""
 
-    health: Health
+    health: HealthReading
     config: Config
     version: int
 
@@ -98,7 +98,7 @@ class Changes:
         """Drops the reload that was postponed until a pause ends, if there is one."""
         self._postponed_reload: asyncio.Future[Reloaded] | None = None
         """Kept here because the event loop refers to its tasks only weakly."""
-        self._health_at_last_change = Health()
+        self._health_at_last_change = HealthReading()
         self._previous: tuple[Config, int] | None = None
         """The version before the present one, with its number. None if the present one has undone a change itself."""
         self._watched: tuple[_Before, float] | None = None
@@ -181,7 +181,7 @@ class Changes:
             if refusals and self._previous is not None and self._run.reloads.version == number:
                 old, old_number = self._previous
                 report = Reloaded(applied=True, version=number)
-                await self._roll_back(report, Verdict(seconds=0.0, worse=refusals), old, old_number)
+                await self._roll_back(report, WatchVerdict(seconds=0.0, worse=refusals), old, old_number)
 
     def _history_entry(self, outcome: Outcome, config: Config | None, **facts: object) -> Version:
         """Return a new entry for the history, with the author of the present request. `facts` are its other fields."""
@@ -199,13 +199,13 @@ class Changes:
         present = self._present_config(), self._run.reloads.version
         if proposal is not None and proposal.version > self._run.reloads.version:
             present = proposal.config, proposal.version
-        before, verify = self._watched or (self._previous and _Before(Health(), *self._previous), 0.0)
+        before, verify = self._watched or (self._previous and _Before(HealthReading(), *self._previous), 0.0)
         return SavedChanges(
             present=SavedConfig.of(*present),
             has_changed=proposal is not None,
             versions=self.history.versions[:SAVED_VERSIONS],
             before=SavedConfig.of(before.config, before.version) if before else None,
-            usual=before.health if before else Health(),
+            usual=before.health if before else HealthReading(),
             verify=verify,
             is_strict=isinstance(verify, Strict),
         )
@@ -398,7 +398,7 @@ class Changes:
         await self._add_to_history(version, new)
         run.secrets.learn(new)  # so that messages hide the new secrets before the first node has them
         result = await self._target.apply(proposal)
-        if isinstance(result, Refused):
+        if isinstance(result, RefusedProposal):
             return await self._refuse(result.reasons, planned.changes, version, is_wrong=result.is_wrong)
         version = replace(version, outcome="applied", epoch=result.epoch, notes=(*version.notes, *result.notes))
         entries = [version] if undone is None else [version, undone]
@@ -451,32 +451,36 @@ class Changes:
 
     # --- Watching and rolling back ---
 
-    async def _watch(self, usual: Health, seconds: float) -> Verdict:
+    async def _watch(self, usual: HealthReading, seconds: float) -> WatchVerdict:
         """Watch the run after a change for `seconds`, or until it does worse, ends, or another change is waiting."""
         target = self._target
         began = self._clock.now()
         refusals = target.refusals()
         if refusals or seconds <= 0:
-            return Verdict(0.0, worse=refusals)
+            return WatchVerdict(0.0, worse=refusals)
         at_change = target.health()
         while (now := self._clock.now()) < began + seconds:
             await sleep_until(min(now + _POLL_SECONDS, began + seconds), self._clock)
             passed = self._clock.now() - began
             state = self._run.lifecycle.state
             if state is State.FAILED:
-                return Verdict(passed, worse=(target.failure(),))
+                return WatchVerdict(passed, worse=(target.failure(),))
             if state is not State.RUNNING:
-                return Verdict(passed, cut_short=f"the run is {state.value}")
+                return WatchVerdict(passed, cut_short=f"the run is {state.value}")
             if refusals := target.refusals():
-                return Verdict(passed, worse=refusals)
+                return WatchVerdict(passed, worse=refusals)
             if worse := regressions(usual, at_change, target.health()):
-                return Verdict(passed, worse=worse)
+                return WatchVerdict(passed, worse=worse)
             if self._waiting:
-                return Verdict(passed, cut_short="another change was asked for")
+                return WatchVerdict(passed, cut_short="another change was asked for")
         found = tuple(setbacks(usual, at_change, target.health()))
-        return Verdict(float(seconds), worse=found) if isinstance(seconds, Strict) else Verdict(seconds, notes=found)
+        return (
+            WatchVerdict(float(seconds), worse=found)
+            if isinstance(seconds, Strict)
+            else WatchVerdict(seconds, notes=found)
+        )
 
-    async def _act_on_verdict(self, report: Reloaded, verdict: Verdict, old: Config, old_number: int) -> Reloaded:
+    async def _act_on_verdict(self, report: Reloaded, verdict: WatchVerdict, old: Config, old_number: int) -> Reloaded:
         """Return the final report of a change that was watched. If the run did worse, go back to the `old` version."""
         report = replace(report, verified=verdict.seconds)
         if verdict.cut_short:
@@ -496,7 +500,7 @@ class Changes:
         await self._add_to_history(replace(version, outcome="failed", notes=(*version.notes, *reasons)))
         return replace(report, applied=False, refused=reasons)
 
-    async def _roll_back(self, report: Reloaded, verdict: Verdict, old: Config, old_number: int) -> Reloaded:
+    async def _roll_back(self, report: Reloaded, verdict: WatchVerdict, old: Config, old_number: int) -> Reloaded:
         """Roll back a change after which the run did worse. Secrets go back too, because they worked a moment ago."""
         run = self._run
         bad = self.history.of(report.version)

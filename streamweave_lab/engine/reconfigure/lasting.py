@@ -35,7 +35,7 @@ _MAX_NAMES = 8
 
 
 @dataclass(frozen=True)
-class Carried:
+class CarriedConfig:
     """The configuration with which a run resumes, and what has become of the values of the earlier run."""
 
     config: Config | None
@@ -111,14 +111,14 @@ def _value_in_code(graph: Graph, model: type[Config], name: str) -> Any:
 # --- At a resume ---
 
 
-def carry(checkpoint: Checkpoint | None, graph: Graph, config: Config | None) -> Carried:
+def carry(checkpoint: Checkpoint | None, graph: Graph, config: Config | None) -> CarriedConfig:
     """Return how `graph`, which was started with `config`, takes the lasting values of a checkpoint.
 
     No value fails the start: one that does not fit any more is left out, and named.
     """
     notes = {} if checkpoint is None else checkpoint.lasting_values
     if not notes:
-        return Carried(config)
+        return CarriedConfig(config)
     start = NoSettings() if config is None else config
     model = type(start)
     stated, all_fields = _stated_in(start), list(leaves(model))
@@ -137,7 +137,7 @@ def carry(checkpoint: Checkpoint | None, graph: Graph, config: Config | None) ->
     if kept:
         config = start.changed(**values)
         config._lasting_values = {**lasting_values(start), **kept}
-    return Carried(
+    return CarriedConfig(
         config,
         tuple(_shown(model, name, note) for name, note in kept.items()),
         tuple(

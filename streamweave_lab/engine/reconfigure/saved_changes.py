@@ -12,7 +12,7 @@ from typing import Any
 from streamweave_lab.config.diff import plan
 from streamweave_lab.config.history import Version, restore_version
 from streamweave_lab.config.model import Config, changed_at_run_time, lasting_values
-from streamweave_lab.engine.reconfigure.verify import Health
+from streamweave_lab.engine.reconfigure.verify import HealthReading
 from streamweave_lab.errors import ConfigError
 
 SAVED_VERSIONS = 20
@@ -54,7 +54,7 @@ class SavedChanges:
     """The newest entries of the history."""
     before: SavedConfig | None
     """The configuration to return to if the present one does harm."""
-    usual: Health
+    usual: HealthReading
     """How the run did before the change."""
     verify: float
     """For how many seconds the change is to be watched; 0 once that is over."""

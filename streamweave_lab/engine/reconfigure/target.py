@@ -21,7 +21,7 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.read_signals import read_signals
 from streamweave_lab.engine.readings.readiness import why_not_ready
 from streamweave_lab.engine.reconfigure.tune_nodes import only_tunes, tune_nodes, with_short_queues
-from streamweave_lab.engine.reconfigure.verify import Health, Work
+from streamweave_lab.engine.reconfigure.verify import HealthReading, NodeWork
 from streamweave_lab.status.document import LoopStatus
 
 
@@ -47,7 +47,7 @@ class Applied:
 
 
 @dataclass(frozen=True)
-class Refused:
+class RefusedProposal:
     """A proposal was not applied, and the present version stays in force."""
 
     reasons: tuple[str, ...]
@@ -58,10 +58,10 @@ class Refused:
 class ConfigTarget(Protocol):
     """The nodes of one run, wherever they are. Used on the run's event loop."""
 
-    async def apply(self, proposal: Proposal) -> Applied | Refused:
+    async def apply(self, proposal: Proposal) -> Applied | RefusedProposal:
         """Bring a configuration to all nodes."""
 
-    def health(self) -> Health:
+    def health(self) -> HealthReading:
         """Return how the run is doing now."""
 
     def refusals(self) -> tuple[str, ...]:
@@ -88,7 +88,7 @@ class BarrierTarget:
     def __init__(self, run: Execution) -> None:
         self._run = run
 
-    async def apply(self, proposal: Proposal) -> Applied | Refused:
+    async def apply(self, proposal: Proposal) -> Applied | RefusedProposal:
         """Tune the nodes and send a barrier with the settings. Return as soon as it has passed the last node.
 
         If the barrier is stuck behind a user's function that hangs, this returns earlier, with a note that says so.
@@ -98,24 +98,24 @@ class BarrierTarget:
             if not only_tunes(run.config, proposal.config):
                 return await self._apply_at_barrier(proposal)
             if reasons := tuple(why_not_now(run.lifecycle.state)):
-                return Refused(reasons)
+                return RefusedProposal(reasons)
             tune_nodes(run.core, proposal.config)
         if run.core.halted:
-            return Refused(("the run failed before every node was tuned",), is_wrong=True)
+            return RefusedProposal(("the run failed before every node was tuned",), is_wrong=True)
         return Applied(run.core.epoch)
 
-    async def _apply_at_barrier(self, proposal: Proposal) -> Applied | Refused:
+    async def _apply_at_barrier(self, proposal: Proposal) -> Applied | RefusedProposal:
         run = self._run
         # `held` gets the lock that allows one barrier at a time. If the barrier gets stuck, `met_unless_hanging` moves
         # the lock to a background task, which releases it later.
         async with AsyncExitStack() as held:
             hang = await acquire_barrier_lock(run, held, insists=proposal.undoes_harm)
             if hang is not None:
-                return Refused((hang.sentence,))
+                return RefusedProposal((hang.sentence,))
             # This makes the status say what the barrier is for.
             await held.enter_async_context(run.barrier_pending_for("configuration"))
             if reasons := tuple(why_not_now(run.lifecycle.state)):
-                return Refused(reasons)
+                return RefusedProposal(reasons)
             tune_nodes(run.core, proposal.config)
             barrier = run.send_barrier(config=proposal.config)
             hang = await met_unless_hanging(run, held, barrier)
@@ -124,10 +124,10 @@ class BarrierTarget:
         passed = barrier.result()
         if passed is None:
             how = "ended" if run.failure is None else "failed"
-            return Refused((f"the run {how} before every node had met epoch {run.core.epoch}",), is_wrong=True)
+            return RefusedProposal((f"the run {how} before every node had met epoch {run.core.epoch}",), is_wrong=True)
         return Applied(passed.epoch)
 
-    def health(self) -> Health:
+    def health(self) -> HealthReading:
         """Return the counters of the nodes, and why the run is not ready."""
         run = self._run
         nodes = {}
@@ -137,11 +137,11 @@ class BarrierTarget:
             restarts = runner.restarts
             if run.core.restarting & runner.bit:  # a bit set of the nodes that have failed, and wait to restart
                 restarts += 1
-            work = Work(sum(items_by_port.values()), runner.errors, restarts, runner.failed_items)
+            work = NodeWork(sum(items_by_port.values()), runner.errors, restarts, runner.failed_items)
             nodes[runner.node.name] = work.with_signals(runner.facts, signals[runner.node.name])
         loop = run.monitor.status() if run.monitor is not None else LoopStatus()
         reasons = why_not_ready(run, loop, run.lifecycle.state)
-        return Health(nodes, tuple(reason.without_item for reason in reasons))
+        return HealthReading(nodes, tuple(reason.without_item for reason in reasons))
 
     def refusals(self) -> tuple[str, ...]:
         """Return nothing: a node that cannot work with a configuration fails."""

@@ -2,8 +2,8 @@
 
 A run does worse if it has a new reason not to be ready, if a node has restarted, if a node rejects a clearly larger
 share of its items or must try them again, or if a rule of an Expect falls short. The judgement compares readings of the
-nodes' counters, each of which is a `Health`. A much worse latency or yield is a *setback*: it may be intended, so it
-counts only if the caller asks.
+nodes' counters, each of which is a `HealthReading`. A much worse latency or yield is a *setback*: it may be intended,
+so it counts only if the caller asks.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _PERCENTILES = (("median latency", 0.5, 5, 0.05), ("99th percentile of latency",
 
 
 @dataclass(frozen=True)
-class Work:
+class NodeWork:
     """The counters of one node. `errors` are the items that it has rejected."""
 
     items: int = 0
@@ -51,7 +51,7 @@ class Work:
     """Of a sink: the counts of its histogram."""
     rules: Mapping[str, RuleStatus] = field(default_factory=dict)
 
-    def with_signals(self, facts: Facts, signals: Mapping[str, Any]) -> Work:
+    def with_signals(self, facts: Facts, signals: Mapping[str, Any]) -> NodeWork:
         """Return it with the yield, latency and rules from these fields of a `NodeStatus`."""
         passed = signals["passed"] or 0
         return replace(
@@ -65,16 +65,16 @@ class Work:
 
 
 @dataclass(frozen=True)
-class Health:
+class HealthReading:
     """How a run is doing at one moment."""
 
-    nodes: Mapping[str, Work] = field(default_factory=dict)
+    nodes: Mapping[str, NodeWork] = field(default_factory=dict)
     reasons: tuple[str, ...] = ()
     """Why the run is not ready."""
 
 
 @dataclass(frozen=True)
-class Verdict:
+class WatchVerdict:
     """The result of watching a run after a change."""
 
     seconds: float
@@ -87,24 +87,24 @@ class Verdict:
     """The setbacks that are only reported."""
 
 
-def baseline(at_last_change: Health, now: Health) -> Health:
+def baseline(at_last_change: HealthReading, now: HealthReading) -> HealthReading:
     """Return what a run has done since its last change. The next change is judged against that.
 
     A node that has handled few items since then is judged by everything it has done.
     """
     nodes = {}
     for name, total in now.nodes.items():
-        recent = _work_between(at_last_change.nodes.get(name, Work()), total)
+        recent = _work_between(at_last_change.nodes.get(name, NodeWork()), total)
         nodes[name] = recent if recent.items >= ENOUGH_ITEMS else total
-    return Health(nodes, now.reasons)
+    return HealthReading(nodes, now.reasons)
 
 
-def regressions(usual: Health, at_change: Health, now: Health) -> tuple[str, ...]:
+def regressions(usual: HealthReading, at_change: HealthReading, now: HealthReading) -> tuple[str, ...]:
     """Return a sentence for each way in which a run has done worse since a change. `usual` is its `baseline`."""
     sentences = [f"it is not ready: {reason}" for reason in now.reasons if reason not in usual.reasons]
     for name, total in now.nodes.items():
-        recent = _work_between(at_change.nodes.get(name, Work()), total)
-        before = usual.nodes.get(name, Work())
+        recent = _work_between(at_change.nodes.get(name, NodeWork()), total)
+        before = usual.nodes.get(name, NodeWork())
         if rise := _rise(before.errors, before.items, recent.errors, recent.items):
             sentences.append(f"{name} refuses {rise}")
         elif rise := _rise(before.failed_attempts, before.items, recent.failed_attempts, recent.items):
@@ -119,11 +119,11 @@ def regressions(usual: Health, at_change: Health, now: Health) -> tuple[str, ...
     return tuple(sentences)
 
 
-def setbacks(usual: Health, at_change: Health, now: Health) -> Iterator[str]:
+def setbacks(usual: HealthReading, at_change: HealthReading, now: HealthReading) -> Iterator[str]:
     """Yield a sentence for each yield and latency that has been much worse since a change."""
     for name, total in now.nodes.items():
-        recent = _work_between(at_change.nodes.get(name, Work()), total)
-        before = usual.nodes.get(name, Work())
+        recent = _work_between(at_change.nodes.get(name, NodeWork()), total)
+        before = usual.nodes.get(name, NodeWork())
         share = before.passed / max(1, before.judged)
         if not before.may_saturate and has_collapsed(share, recent.judged, recent.passed):
             yield f"the yield of {name} is {recent.passed / recent.judged:.1%}, down from {share:.0%}"
@@ -135,7 +135,7 @@ def setbacks(usual: Health, at_change: Health, now: Health) -> Iterator[str]:
                 break
 
 
-def _work_between(earlier: Work, later: Work) -> Work:
+def _work_between(earlier: NodeWork, later: NodeWork) -> NodeWork:
     counters = ("items", "errors", "restarts", "failed_attempts", "judged", "passed")
     rises = {name: getattr(later, name) - getattr(earlier, name) for name in counters}
     rules = {name: rule.since(earlier.rules.get(name)) for name, rule in later.rules.items()}

@@ -22,7 +22,7 @@ from streamweave_lab.engine.questions.slices import run_in_slices
 from streamweave_lab.engine.repair.choice import Choice
 from streamweave_lab.engine.repair.reports import Reprocessed
 from streamweave_lab.engine.repair.saving import is_done_before_pause, saved, working
-from streamweave_lab.engine.repair.ways import AFTER_THE_END, Way, whole_graph
+from streamweave_lab.engine.repair.ways import AFTER_THE_END, LetterWay, whole_graph
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import facts_of
@@ -84,7 +84,7 @@ class _Reprocessing:
         self._execution: Execution = run.execution
         self._order = order
         self._sink = order.choice.letters_in(run.execution)
-        self._ways: dict[str, Way] = {}
+        self._ways: dict[str, LetterWay] = {}
         self._given = self._failed_again = self._late = self._sent_late = 0
         self._stayed: Counter[str] = Counter()
         self._fix_error = ""
@@ -160,9 +160,9 @@ class _Reprocessing:
             return f"the {self._order.timeout:g} s of timeout= were over" + (f" ({hang})" if hang else "")
         return "the run was paused" if run.lifecycle.state is State.PAUSED else "the run ended"
 
-    def _way_to(self, node: str) -> Way:
+    def _way_to(self, node: str) -> LetterWay:
         if node not in self._ways:
-            self._ways[node] = Way(self._execution, self._order.node, node, self._order.choice.port)
+            self._ways[node] = LetterWay(self._execution, self._order.node, node, self._order.choice.port)
         return self._ways[node]
 
     def _preparing(self, numbers: Sequence[int]) -> Generator[None, None, list[_Ready]]:

@@ -45,7 +45,7 @@ R = TypeVar("R", bound=Report)
 R_co = TypeVar("R_co", bound=Report, covariant=True)
 
 
-class Order(Protocol[R_co]):
+class RepairOrder(Protocol[R_co]):
     """A verb with its checked arguments. It can be sent to a worker."""
 
     event: ClassVar[str]
@@ -146,7 +146,7 @@ class Repairing:
             raise ValueError(*unknown.args) from None
         return await _repair(self, SetCallsAside(node))
 
-    async def _carry_out(self, order: Order[R]) -> R:
+    async def _carry_out(self, order: RepairOrder[R]) -> R:
         """Carry out an order where the nodes are."""
         raise NotImplementedError  # each kind of run defines it
 
@@ -155,7 +155,7 @@ class Repairing:
         return nullcontext()
 
 
-async def _repair(run: BaseRun, order: Order[R]) -> R:
+async def _repair(run: BaseRun, order: RepairOrder[R]) -> R:
     """Carry out an order, and add its event. It goes on even if the caller is cancelled."""
 
     async def work() -> R:

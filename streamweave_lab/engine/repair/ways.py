@@ -60,7 +60,7 @@ class _Judge:
         return None
 
 
-class Way:
+class LetterWay:
     """The way of letters from the DeadLetters `sink` to one node. Without `port`, to the node's only input."""
 
     def __init__(self, run: Execution, sink: str, node: str, port: str | None = None) -> None:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.engine.core.snapshots.older_classes import warn_of_replaced_classes
 from streamweave_lab.extras import optional
 from streamweave_lab.graph.code.definitions import Definitions
-from streamweave_lab.graph.code.edits import Edits
+from streamweave_lab.graph.code.edits import CodeEdits
 from streamweave_lab.operators.map import Map
 from streamweave_lab.platforms.hosts import running_shell
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import BaseRun
     from streamweave_lab.engine.lifecycle import Lifecycle
 
-_EDITS_BY_RUN: dict[Lifecycle, Edits] = {}
+_EDITS_BY_RUN: dict[Lifecycle, CodeEdits] = {}
 """The key is a run's Lifecycle, which every kind of run has and which keeps no items alive."""
 
 
@@ -61,7 +61,7 @@ def _watch_new_runs(_cell: object = None) -> list[BaseRun]:
         del _EDITS_BY_RUN[ended]
     for lifecycle, run in runs.items():
         if lifecycle not in _EDITS_BY_RUN:
-            _EDITS_BY_RUN[lifecycle] = Edits(run.graph, _nodes_in_other_processes(run))
+            _EDITS_BY_RUN[lifecycle] = CodeEdits(run.graph, _nodes_in_other_processes(run))
     return list(runs.values())
 
 
@@ -77,7 +77,7 @@ def _check_after_cell(_cell: object) -> None:
         _warn_of_redefined_classes(run, _EDITS_BY_RUN[run.lifecycle])
 
 
-def _warn_of_redefined_classes(run: BaseRun, edits: Edits) -> None:
+def _warn_of_redefined_classes(run: BaseRun, edits: CodeEdits) -> None:
     """Warn if a node holds objects of a class that a cell has just defined again: old and new ones are never equal."""
     from streamweave_lab.engine.local_run import LocalRun
     from streamweave_lab.engine.replacing.replace_run import on_loop_of

@@ -23,7 +23,7 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import show_error
-from streamweave_lab.state.committing import Link
+from streamweave_lab.state.committing import CommitLink
 from streamweave_lab.state.outages import Outage, may_pass
 from streamweave_lab.state.store import Checkpoint
 
@@ -46,7 +46,7 @@ def _look(sink: DestinationSink, checkpoint: Checkpoint, accepts_loss: bool) -> 
     linked = copy(sink)
     # With a link, a sink waits for its run to start it, and so `restore` removes no row.
     outage = Outage("sink", sink.name, show_error, _ignore)
-    linked._link = Link(_ignore, _ignore, outage, has_store=True, longest_wait=inf, at_end=_ignore)
+    linked._link = CommitLink(_ignore, _ignore, outage, has_store=True, longest_wait=inf, at_end=_ignore)
     with opened_copy(linked, SYSTEM_CLOCK.wall()) as opened:
         trial = cast("DestinationSink", opened)
         trial.restore(migrated(trial, snapshot))

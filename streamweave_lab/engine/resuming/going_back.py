@@ -33,7 +33,7 @@ from streamweave_lab.state.savepoints import KEPT_PREFIX, RESTORED, has_savepoin
 from streamweave_lab.state.store import Checkpoint, Store
 
 
-class Effect(NamedTuple):
+class ResumeEffect(NamedTuple):
     """What a resume means for one node, as an event for the run's log. It is a warning unless it is harmless."""
 
     node: str
@@ -48,7 +48,7 @@ class WayBack:
 
     name: str
     savepoint: Checkpoint
-    effects: tuple[Effect, ...]
+    effects: tuple[ResumeEffect, ...]
     is_noted: bool = False
     """Whether the store has noted this return already, because the command `checkpoints restore` has begun it."""
     earlier_returns: int = 0
@@ -142,7 +142,7 @@ def _sends_again(source: Source[object], answers: Answers) -> bool:
 
 def effects_on_sources_and_sinks(
     graph: Graph, saved_nodes: Collection[str], state: str, answers: Answers = NOT_ASKED, *, on_workers: bool = False
-) -> Iterator[Effect]:
+) -> Iterator[ResumeEffect]:
     """Yield what it means for each source and sink to go back to an older state, which the sentences call `state`."""
     for source in graph:
         if isinstance(source, Source):
@@ -151,16 +151,18 @@ def effects_on_sources_and_sinks(
         if not isinstance(sink, Sink):
             continue
         if sink.name not in saved_nodes:
-            yield Effect(sink.name, "sink.going_back", f"{sink.name} is not in {state}, and begins anew")
+            yield ResumeEffect(sink.name, "sink.going_back", f"{sink.name} is not in {state}, and begins anew")
         elif facts_of(sink).keeps:
-            yield Effect(sink.name, "sink.going_back", f"{sink.name} holds what it held at {state}", is_harmless=True)
+            yield ResumeEffect(
+                sink.name, "sink.going_back", f"{sink.name} holds what it held at {state}", is_harmless=True
+            )
         else:
             stuck_sources = sources_without_replay(graph, sink, saved_nodes, answers)
             fate = _fate_of_output(sink, stuck_sources, state, on_workers=on_workers)
-            yield Effect(sink.name, "sink.going_back", f"{sink.name} {fate}")
+            yield ResumeEffect(sink.name, "sink.going_back", f"{sink.name} {fate}")
 
 
-def _effect_on_source(source: Source[object], state: str, answers: Answers, *, is_new: bool) -> Effect:
+def _effect_on_source(source: Source[object], state: str, answers: Answers, *, is_new: bool) -> ResumeEffect:
     is_harmless = not is_new and _sends_again(source, answers)
     if is_new:
         fate = f"is not in {state}, and begins anew"
@@ -170,7 +172,7 @@ def _effect_on_source(source: Source[object], state: str, answers: Answers, *, i
         fate = f"cannot send all its items since {state} again, because {why}"
     else:
         fate = f"cannot go back: its items since {state} do not come again, and the state forgets them"
-    return Effect(source.name, "source.going_back", f"{source.name} {fate}", is_harmless)
+    return ResumeEffect(source.name, "source.going_back", f"{source.name} {fate}", is_harmless)
 
 
 def _fate_of_output(sink: Node, stuck_sources: list[str], state: str, *, on_workers: bool) -> str:
@@ -197,6 +199,6 @@ def fate_of_keyed_rows(sink: DestinationSink, rows: str, *, takes_times_back: bo
     return f"keeps {rows}, and replaces each {when}; the others stay, even if they are wrong"
 
 
-def _effect_on_removed_node(node: str) -> Effect:
+def _effect_on_removed_node(node: str) -> ResumeEffect:
     sentence = f"{node} exists only in the newer version; if it is a sink, what it has written stays"
-    return Effect(node, "sink.going_back", sentence)
+    return ResumeEffect(node, "sink.going_back", sentence)

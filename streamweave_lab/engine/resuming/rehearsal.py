@@ -25,7 +25,7 @@ from streamweave_lab.engine.core.snapshots.initials import declared_initials, ed
 from streamweave_lab.engine.core.snapshots.outer_state import watching_trial
 from streamweave_lab.engine.resuming.asking import ask_rollback_in_place
 from streamweave_lab.engine.resuming.changed_nodes import compare_nodes
-from streamweave_lab.engine.resuming.going_back import Effect, plan_way_back
+from streamweave_lab.engine.resuming.going_back import ResumeEffect, plan_way_back
 from streamweave_lab.engine.resuming.other_kinds import describe_kind_changes, dropped_states
 from streamweave_lab.engine.resuming.restore_trial import opened_copy, writes_outside
 from streamweave_lab.engine.resuming.resume import as_savepoint_if_restored, fitting_snapshots
@@ -136,7 +136,7 @@ def with_shadow_run(
     return replace(report, ready=False, problems=(*report.problems, problem), shadow=shadow)
 
 
-def with_effects(report: Rehearsal, effects: Iterable[Effect]) -> Rehearsal:
+def with_effects(report: Rehearsal, effects: Iterable[ResumeEffect]) -> Rehearsal:
     """Return a report that also says what the resume means for input and output."""
     return replace(report, going_back={effect.node: effect.sentence for effect in effects})
 

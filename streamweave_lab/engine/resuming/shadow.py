@@ -108,7 +108,7 @@ def _summarize(graph: Graph, core: Core, facts: list[Fact], not_run: dict[str, s
         first_items[name] = tuple(texts.value(f"{name}.{port}", item) for port, item in shown)
     return Shadow(
         came_in={runner.node.name: vars(runner.node).get("brought", 0) for runner in core.sources},
-        would_come_out={name: cast(_StandIn, sink).counted for name, sink in sinks.items()},
+        would_come_out={name: cast(_ShadowNode, sink).counted for name, sink in sinks.items()},
         first=first_items,
         refused=refused,
         late={runner.node.name: runner.late_items for runner in core.runners if runner.late_items},
@@ -144,7 +144,7 @@ def _reason_to_leave_out(node: Node, snapshot: NodeSnapshot | None) -> str:
 # --- The nodes of a shadow run ---
 
 
-class _StandIn(Node):
+class _ShadowNode(Node):
     """Counts the items that come to a node, and keeps the first few with their ports."""
 
     counted = 0
@@ -161,11 +161,11 @@ class _StandIn(Node):
         self.shown += [(port, item) for item in batch.items[:room]]
 
 
-class _Sink(_StandIn, Sink[Any]):
+class _ShadowSink(_ShadowNode, Sink[Any]):
     """Replaces a sink."""
 
 
-class _Step(_StandIn, Step[Any, Any]):
+class _ShadowStep(_ShadowNode, Step[Any, Any]):
     """Replaces an async step."""
 
 
@@ -184,7 +184,7 @@ def _copy_or_stand_in(original: Node, items: int, *, is_left_out: bool) -> Node:
     if isinstance(original, Sink):
         return sink_stand_in(original)
     if is_left_out:
-        return _make_stand_in(original, _Silent if isinstance(original, Source) else _Step)
+        return _make_stand_in(original, _Silent if isinstance(original, Source) else _ShadowStep)
     node = throwaway_copy(original)
     if isinstance(node, Source):
         node.__class__ = _limited_subclass(type(node), items)
@@ -193,7 +193,7 @@ def _copy_or_stand_in(original: Node, items: int, *, is_left_out: bool) -> Node:
 
 def sink_stand_in(original: Node) -> Node:
     """Return a sink with the name and the ports of `original`, which writes nothing."""
-    return _make_stand_in(original, _Sink)
+    return _make_stand_in(original, _ShadowSink)
 
 
 def _make_stand_in(original: Node, kind: type[Node]) -> Node:

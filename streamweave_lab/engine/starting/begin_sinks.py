@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from streamweave_lab.state.store import Checkpoint
 
 
-class Step(NamedTuple):
+class DriverCall(NamedTuple):
     """One call of a sink's driver. It may be repeated until it succeeds."""
 
     node: str
@@ -52,9 +52,9 @@ class StartSteps:
 
     def __init__(self, core: Core, resume: Resume | None) -> None:
         self.sinks = [runner for runner in reversed(core.runners) if isinstance(runner, DestinationRunner)]
-        self.checks: deque[Step] = deque()
-        self.beginnings: deque[Step] = deque()
-        self.undoings: deque[Step] = deque()
+        self.checks: deque[DriverCall] = deque()
+        self.beginnings: deque[DriverCall] = deque()
+        self.undoings: deque[DriverCall] = deque()
         self.questions: dict[str, Callable[[], None]] = {}
         """By source: a call that asks it, and may block. They belong to the checks."""
         self.answers = {} if resume is None else dict(resume.answers)
@@ -68,24 +68,24 @@ class StartSteps:
             if resume is not None:
                 place = former_place(runner.node, resume.kept[name].marks) if name in resume.kept else ""
                 look = partial(driver.check_output, accepts_loss=resume.allow_changed, former_place=place)
-                self.checks.append(Step(name, driver, look))
-                self.beginnings.append(Step(name, driver, driver.give_up_gone_rows))
+                self.checks.append(DriverCall(name, driver, look))
+                self.beginnings.append(DriverCall(name, driver, driver.give_up_gone_rows))
             if handover is not None:
-                self.checks.append(Step(name, driver, handover.check))
-                self.beginnings.append(Step(name, driver, handover.finish))
-            self.checks.append(Step(name, driver, driver.check))
+                self.checks.append(DriverCall(name, driver, handover.check))
+                self.beginnings.append(DriverCall(name, driver, handover.finish))
+            self.checks.append(DriverCall(name, driver, driver.check))
             if resume is not None and driver.is_resumed:
                 if runner.node._removes_rows() and driver.cuts_output:
                     self._plan_questions(sources, resume)
-                self.undoings.append(Step(name, driver, partial(self._go_back, driver, sources, resume)))
+                self.undoings.append(DriverCall(name, driver, partial(self._go_back, driver, sources, resume)))
                 if resume.way_back is not None:  # the run goes back to a savepoint
                     driver.write_anew()  # number the rows from 0 again, so that none is skipped as written already
                 elif isinstance(driver, AfterCommit) and not resume.is_older:
-                    self.undoings.append(Step(name, driver, driver.check_not_ahead))
+                    self.undoings.append(DriverCall(name, driver, driver.check_not_ahead))
             else:
-                self.beginnings.append(Step(name, driver, driver.begin))
+                self.beginnings.append(DriverCall(name, driver, driver.begin))
             if resume is not None:
-                self.undoings.append(Step(name, driver, runner.count_lost_output))
+                self.undoings.append(DriverCall(name, driver, runner.count_lost_output))
 
     def _plan_questions(self, sources: list[SourceRunner], resume: Resume) -> None:
         """Ask the sources before a sink that may remove rows: later if they look outside, and else at once."""

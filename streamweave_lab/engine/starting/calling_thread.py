@@ -19,7 +19,7 @@ from types import FrameType
 from typing import Any, TypeVar
 
 from streamweave_lab.engine.core.failures import clean_ups
-from streamweave_lab.engine.event_loop import Scheduler, install_scheduler
+from streamweave_lab.engine.event_loop import LoopScheduler, install_scheduler
 from streamweave_lab.engine.starting.real_waits import module_of
 from streamweave_lab.engine.starting.virtual_time import LONGEST_SLEEP, VirtualLoop
 from streamweave_lab.engine.timers import clock_of
@@ -145,7 +145,7 @@ def running_loop_set_aside() -> Iterator[None]:
             asyncio._enter_task(task.get_loop(), task)
 
 
-class _CallersContextScheduler(Scheduler):
+class _CallersContextScheduler(LoopScheduler):
     """Runs the nodes in one copy of the caller's context variables, and not in those of whatever woke the scheduler."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:

@@ -38,7 +38,7 @@ from streamweave_lab.engine.core.columns.plan import Audience
 from streamweave_lab.engine.core.failures.memory_reserve import hold_reserve
 from streamweave_lab.engine.core.interfaces import Host
 from streamweave_lab.engine.event_loop import scheduler_of
-from streamweave_lab.engine.events.recording import Recording, record_bytes
+from streamweave_lab.engine.events.recording import RunRecording, record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.events.virtual_recording import VirtualRecording
 from streamweave_lab.engine.execution import Execution
@@ -223,7 +223,7 @@ class StartOptions:
         """Let the run record its history: in its store if it has one, and else only in memory on request."""
         execution, writer = run.execution, run.checkpoints
         if run.core.clock is SYSTEM_CLOCK and run.loop is not None:
-            recording = Recording(execution, build_status, run.loop)
+            recording = RunRecording(execution, build_status, run.loop)
         elif self.where == "virtual" and self.checkpointing.store is not None:  # this is `run_to_end`
             recording = VirtualRecording(execution, build_status)
         else:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from streamweave_lab.engine.tracing.lateness import too_late_for
-from streamweave_lab.engine.tracing.steps import Move, Recording, Step, without_repeated_dates
+from streamweave_lab.engine.tracing.steps import Move, TraceRecording, TraceStep, without_repeated_dates
 from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import how_many, instant
 
@@ -91,7 +91,7 @@ class ResultOrigin:
         return self.text
 
 
-def way_of(recording: Recording, first: Step) -> ItemWay:
+def way_of(recording: TraceRecording, first: TraceStep) -> ItemWay:
     """Return the way of an item of a source."""
     steps = _reached([first], lambda step: step.children)
     certain = set(_reached([first], lambda step: (child for child in step.children if child.is_exact)))
@@ -126,7 +126,7 @@ def way_of(recording: Recording, first: Step) -> ItemWay:
     )
 
 
-def origin_of(recording: Recording, n: int) -> ResultOrigin:
+def origin_of(recording: TraceRecording, n: int) -> ResultOrigin:
     """Return the origin of the result with this number."""
     result = recording.results[n - 1]
     steps = _reached([result.step], lambda step: step.parents)
@@ -162,7 +162,7 @@ def origin_of(recording: Recording, n: int) -> ResultOrigin:
     )
 
 
-def sending_text(step: Step) -> str:
+def sending_text(step: TraceStep) -> str:
     """Return a sentence, without its full stop, on when the result of a window, or a step with `sent_at`, was sent."""
     what = "it" if step.span is None else f"the window {instant(step.span.start)} to {instant(step.span.end)}"
     when = f"when {step.sent_at}"
@@ -171,20 +171,20 @@ def sending_text(step: Step) -> str:
     return without_repeated_dates(f"{step.node} sent {what} {when}")
 
 
-def source_items_of(steps: Iterable[Step]) -> list[Step]:
+def source_items_of(steps: Iterable[TraceStep]) -> list[TraceStep]:
     """Return the items of the sources that are certainly in these steps."""
     certain = _reached(steps, lambda step: step.parents if step.is_exact else ())
     return [step for step in certain if step.n]
 
 
-def _too_late(recording: Recording, steps: list[Step]) -> list[Step]:
+def _too_late(recording: TraceRecording, steps: list[TraceStep]) -> list[TraceStep]:
     """Return the items of the sources that are missing in the windows among `steps`."""
     late = source_items_of(each for step in steps for each in too_late_for(recording, step))
     used = set(steps)
     return [step for step in late if step not in used]
 
 
-def _reached(first: Iterable[Step], neighbours: Callable[[Step], Iterable[Step]]) -> list[Step]:
+def _reached(first: Iterable[TraceStep], neighbours: Callable[[TraceStep], Iterable[TraceStep]]) -> list[TraceStep]:
     """Return these steps and all that `neighbours` leads to, in the order in which they were recorded."""
     waiting = list(first)
     seen = set(waiting)
@@ -195,7 +195,7 @@ def _reached(first: Iterable[Step], neighbours: Callable[[Step], Iterable[Step]]
     return sorted(seen, key=lambda step: step.index)
 
 
-def _listed(recording: Recording, items: list[Step], attribute: str) -> list[_Line]:
+def _listed(recording: TraceRecording, items: list[TraceStep], attribute: str) -> list[_Line]:
     lines = []
     for step in items[:_SHOWN]:
         source = f" of {step.node}" if recording.source_count > 1 else ""
@@ -205,14 +205,14 @@ def _listed(recording: Recording, items: list[Step], attribute: str) -> list[_Li
     return lines
 
 
-def _closing_item(recording: Recording, move: Move | None) -> list[_Line]:
+def _closing_item(recording: TraceRecording, move: Move | None) -> list[_Line]:
     if move is None or move.item is None or not move.item.n:
         return []
     as_read = recording.items[move.item.n - 1]  # a SetTime has it in a later form
     return [(f"Item {as_read.n} is ", recording.shown(as_read))]
 
 
-def _doubts(recording: Recording, *, is_cut: bool) -> list[_Line]:
+def _doubts(recording: TraceRecording, *, is_cut: bool) -> list[_Line]:
     """Return the line that says why an answer may not be that of a run, if there is a reason."""
     if is_cut:
         return [("The trace was cut short, so a whole run may give another result.", "")]
@@ -226,11 +226,11 @@ def _text(lines: list[_Line]) -> str:
     return "\n".join(own + data for own, (_, data) in zip(beginnings, lines, strict=True))
 
 
-def _at(step: Step) -> str:
+def _at(step: TraceStep) -> str:
     return "" if step.time is None else f", time {instant(step.time)}"
 
 
-def _maybe(step: Step, certain: set[Step]) -> str:
+def _maybe(step: TraceStep, certain: set[TraceStep]) -> str:
     return "" if step in certain else "maybe: "
 
 

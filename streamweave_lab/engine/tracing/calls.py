@@ -22,7 +22,7 @@ from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_
 from streamweave_lab.engine.core.runners.calls.runner import _LONG_WAIT_SECONDS
 from streamweave_lab.engine.starting.calling_thread import running_loop_set_aside
 from streamweave_lab.engine.timers import sleep_until
-from streamweave_lab.engine.tracing.runners import Recorded
+from streamweave_lab.engine.tracing.runners import RecordedRunner
 from streamweave_lab.errors import CallTimeoutError, user_failure
 from streamweave_lab.graph.batch import Barrier, Batch
 from streamweave_lab.operators.calls.pacing import Costs, pacing_of
@@ -51,7 +51,7 @@ class _Outcome:
     error: BaseException | None = None
 
 
-class RecordedCall(Recorded):
+class RecordedCall(RecordedRunner):
     """Runs the trace's copy of a Call as an ordinary step."""
 
     node: Any

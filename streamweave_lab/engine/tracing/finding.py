@@ -15,7 +15,7 @@ from math import isclose
 from numbers import Number
 from typing import Any
 
-from streamweave_lab.engine.tracing.steps import Step
+from streamweave_lab.engine.tracing.steps import TraceStep
 from streamweave_lab.graph.changes.row_change import RowChange
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.values.missing import is_missing
@@ -29,7 +29,7 @@ from streamweave_lab.operators.values.dataframes import columns_of_items
 class Finder:
     """Looks among the items or the results of a trace, which it gets by their numbers."""
 
-    steps: Mapping[int, Step]
+    steps: Mapping[int, TraceStep]
 
     def numbers(self, wanted: Any) -> list[int]:
         """Return the numbers of all that `wanted` may mean. Raises: ValueError for a table without exactly one row."""

@@ -8,7 +8,7 @@ from operator import itemgetter
 from typing import Literal
 
 from streamweave_lab.engine.tracing.lineage import Lineage, Made
-from streamweave_lab.engine.tracing.steps import Move, Recording, Span, Step, without_repeated_dates
+from streamweave_lab.engine.tracing.steps import Move, TraceRecording, TraceStep, WindowSpan, without_repeated_dates
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.windows.sizes import Session, Sliding, Tumbling
@@ -37,7 +37,7 @@ def record_late(lineage: Lineage, kind: Literal["late", "partly late"], made: Ma
                 text += f": its {window} {bounds} closed when {move}"
             else:
                 text += f": it is only in its later windows; the first, {bounds}, closed when {move}"
-            span = Span(start, end, key)
+            span = WindowSpan(start, end, key)
         else:
             text += f": items from before {instant(end)} were too late once {move}"
     for step in made.parents:
@@ -51,7 +51,7 @@ def _missed_window(size: Tumbling | Sliding | Session, time: float, *, is_partly
     return next(size.each_window(time)) if is_partly and isinstance(size, Sliding) else size.bounds(time)
 
 
-def closing_move(recording: Recording, node: str, end: float) -> Move | None:
+def closing_move(recording: TraceRecording, node: str, end: float) -> Move | None:
     """Return the first move after which a node's window with this end took no more items; None if there was none."""
     rule = recording.rules[node]
     time = plus(end, rule.allowed_lateness)
@@ -61,20 +61,20 @@ def closing_move(recording: Recording, node: str, end: float) -> Move | None:
     return move_to(recording, node, time)
 
 
-def move_to(recording: Recording, node: str, time: float) -> Move | None:
+def move_to(recording: TraceRecording, node: str, time: float) -> Move | None:
     """Return the move with which the frontier of a node has reached a time; None if it has not."""
     frontiers = recording.frontiers[node]
     first = bisect_left(frontiers, time, key=itemgetter(0))
     return frontiers[first][1] if first < len(frontiers) else None
 
 
-def too_late_for(recording: Recording, result: Step) -> list[Step]:
+def too_late_for(recording: TraceRecording, result: TraceStep) -> list[TraceStep]:
     """Return the steps that belong in the result of a window by key and time, but came too late for it."""
     if result.span is None:
         return []
     start, end, key = result.span
 
-    def repeats_it(later: Step) -> bool:
+    def repeats_it(later: TraceStep) -> bool:
         if later.node != result.node or later.span is None:
             return False
         return later.span.start <= start and end <= later.span.end and {*result.parents} <= {*later.parents}

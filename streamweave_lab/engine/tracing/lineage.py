@@ -23,7 +23,7 @@ from types import CoroutineType
 from typing import Any
 
 from streamweave_lab import operators as op
-from streamweave_lab.engine.tracing.steps import Recording, Span, Step
+from streamweave_lab.engine.tracing.steps import TraceRecording, TraceStep, WindowSpan
 from streamweave_lab.engine.tracing.users_code import (
     OwnAttributes,
     calls_function_with_memory,
@@ -46,24 +46,24 @@ class Made:
     """An item, and the steps of which it is made. It is frozen, so that a Retry copies it with its item."""
 
     item: Any
-    parents: tuple[Step, ...]
-    span: Span | None = None
+    parents: tuple[TraceStep, ...]
+    span: WindowSpan | None = None
 
 
 class Lineage:
     """The rule of a node without a memory, and the base of the others. Create it before the node is opened."""
 
-    def __init__(self, node: Any, recording: Recording) -> None:
+    def __init__(self, node: Any, recording: TraceRecording) -> None:
         self.node = node
         self.recording = recording
-        self.present: tuple[Step, ...] = ()
+        self.present: tuple[TraceStep, ...] = ()
         """The step that the node is working on, if any. The runner clears it for marks and timers."""
         self.item: Any = None
 
     def opened(self) -> None:
         """Begin anew, because the node was opened."""
 
-    def take(self, step: Step, item: Any) -> Any:
+    def take(self, step: TraceStep, item: Any) -> Any:
         """Return what the node gets for an item."""
         self.present, self.item = (step,), item
         return item
@@ -84,17 +84,17 @@ class Lineage:
         """Return the key under which a window would have kept an item; if that is not known, one that none has."""
         return late.span.key if late.span else object()
 
-    def _recall(self, memory: list[Step], *, is_exact: bool) -> tuple[Step, ...]:
+    def _recall(self, memory: list[TraceStep], *, is_exact: bool) -> tuple[TraceStep, ...]:
         """Replace the steps in `memory` by one that stands for them, so that later results need few links."""
         if memory and memory[-1].port:
-            memory[:] = [self.recording.add(Step(self.node.name, "", None, None, tuple(memory), is_exact))]
+            memory[:] = [self.recording.add(TraceStep(self.node.name, "", None, None, tuple(memory), is_exact))]
         return tuple(memory)
 
 
 class _Wrapped(Lineage):
     """A node that keeps whole items. The wrappers come out again, alone or in a tuple, list or Ranking."""
 
-    def __init__(self, node: Any, recording: Recording) -> None:
+    def __init__(self, node: Any, recording: TraceRecording) -> None:
         super().__init__(node, recording)
         # The values are shared with the drawn node, so they are replaced and not changed.
         facts = facts_of(node)
@@ -112,7 +112,7 @@ class _Wrapped(Lineage):
             _wrap(rows, _reading, "learn")
             _wrap(rows, _making, "row")
 
-    def take(self, step: Step, item: Any) -> Any:
+    def take(self, step: TraceStep, item: Any) -> Any:
         return Made(item, (step,))
 
     def origin(self, value: Any) -> Made:
@@ -128,11 +128,11 @@ class _Wrapped(Lineage):
 class _JoinedInWindows(_Wrapped):
     """A WindowJoin. Its wrappers also have the window and the key of their item."""
 
-    def take(self, step: Step, item: Any) -> Any:
+    def take(self, step: TraceStep, item: Any) -> Any:
         node, wrapper = self.node, super().take(step, item)
         with suppress(Exception):  # the node refuses such an item
             start, end = node._every.bounds(step.time)
-            wrapper = Made(item, (step,), Span(start, end, node._join_keys.of(node._outbox.reading.port, item)))
+            wrapper = Made(item, (step,), WindowSpan(start, end, node._join_keys.of(node._outbox.reading.port, item)))
         return wrapper
 
 
@@ -172,13 +172,13 @@ def _making(function: Callable[..., Any]) -> Callable[..., Any]:
     return make
 
 
-class _Windows(Lineage):
+class _WindowLineage(Lineage):
     """A Window. Each item that it has accepted has a *place*, and a pane has the items of its key in a range of places.
 
     That is exact because the range is read when the result is made: an item that comes later is not there yet.
     """
 
-    def __init__(self, node: Any, recording: Recording) -> None:
+    def __init__(self, node: Any, recording: TraceRecording) -> None:
         super().__init__(node, recording)
         self._key = node._options.key
         node._options = replace(node._options, key=self._read_key)
@@ -190,15 +190,15 @@ class _Windows(Lineage):
         """Whether the result of a pane is being made, or has just failed."""
 
     def opened(self) -> None:
-        self._entries: dict[Any, list[tuple[float, int, Step]]] = {}
+        self._entries: dict[Any, list[tuple[float, int, TraceStep]]] = {}
         """By key, sorted: the place of each item, its index and its step."""
-        self._lost: dict[tuple[Any, float], set[Step]] = {}
+        self._lost: dict[tuple[Any, float], set[TraceStep]] = {}
         """By key and start: the steps of a pane whose slices could not be merged. It begins anew without them."""
         state = self.node._state
         self._make_result = state.make_result
         state.make_result = self._result
 
-    def take(self, step: Step, item: Any) -> Any:
+    def take(self, step: TraceStep, item: Any) -> Any:
         self._is_new = True
         self._placed = None
         return super().take(step, item)
@@ -246,7 +246,7 @@ class _Windows(Lineage):
             entries.clear()
         return state._start if isinstance(size, ProcessingTime) else time
 
-    def _steps_in(self, key: Any, start: float, end: float) -> tuple[Step, ...]:
+    def _steps_in(self, key: Any, start: float, end: float) -> tuple[TraceStep, ...]:
         entries = self._entries.get(key, [])
         if not isinstance(self.node._size, Counting):
             entries = entries[bisect_left(entries, (start,)) : bisect_left(entries, (end,))]
@@ -260,18 +260,18 @@ class _Windows(Lineage):
         if CoroutineType in (type(result), type(accumulator)):  # the node has to see that, and refuse it
             return result
         self._is_making = False
-        span = Span(start, end, key) if self.node._late_rule else None  # only by event time
+        span = WindowSpan(start, end, key) if self.node._late_rule else None  # only by event time
         return Made(result, self._steps_in(key, start, end), span)
 
 
 class _Running(Lineage):
     """A Reduce: a value is made of all items of its key that were not refused, since the key last expired."""
 
-    def __init__(self, node: Any, recording: Recording) -> None:
+    def __init__(self, node: Any, recording: TraceRecording) -> None:
         super().__init__(node, recording)
         self._key_function = node._key or no_key
         node._key = self._read_key
-        self._memory: dict[Any, list[Step]] = {}
+        self._memory: dict[Any, list[TraceStep]] = {}
 
     def origin(self, value: Any) -> Made:
         if type(value) is Made:
@@ -290,16 +290,16 @@ class _Running(Lineage):
 class _RecentRows(Lineage):
     """A Rolling: a row is made of the rows in its frame, and of those that `sw.previous` has read."""
 
-    def __init__(self, node: Any, recording: Recording) -> None:
+    def __init__(self, node: Any, recording: TraceRecording) -> None:
         super().__init__(node, recording)
         node._rows_at_once = 1  # so that each piece of its work is about one row
         self._roll_some, self._stops_for = node._roll_some, node._stops_for
         node._roll_some, node._stops_for = self._roll_one, self._refuse
-        self._steps: dict[int, tuple[Step, ...]] = {}
+        self._steps: dict[int, tuple[TraceStep, ...]] = {}
         """By arrival number: the step of a row, and once it is in a frame, those of its previous values."""
-        self._by_key: dict[Any, list[Step]] = {}
+        self._by_key: dict[Any, list[TraceStep]] = {}
 
-    def take(self, step: Step, item: Any) -> Any:
+    def take(self, step: TraceStep, item: Any) -> Any:
         self._steps[self.node._arrived + 1] = (step,)
         return super().take(step, item)
 
@@ -334,7 +334,7 @@ class _Groups(Lineage):
     """A Reduce on changes: a result is made of the change that causes it, and of the rows that its group has now."""
 
     def opened(self) -> None:
-        self._steps: dict[Any, dict[Any, Step]] = {}
+        self._steps: dict[Any, dict[Any, TraceStep]] = {}
         """By the key of a group and the key of a row."""
         self._count_row = type(self.node)._count_row
         self.node._count_row = self._count
@@ -357,10 +357,10 @@ class _Pairs(Lineage):
     """A Join: a result is made of the change that causes it, and of the rows that its pair has now."""
 
     def opened(self) -> None:
-        self._steps: dict[tuple[str, Any], Step] = {}
+        self._steps: dict[tuple[str, Any], TraceStep] = {}
         """By the input and the key of a row."""
 
-    def take(self, step: Step, item: Any) -> Any:
+    def take(self, step: TraceStep, item: Any) -> Any:
         self._steps[self.node._outbox.reading.port, item.key] = step
         return super().take(step, item)
 
@@ -372,16 +372,16 @@ class _Pairs(Lineage):
 class _AtMost(Lineage):
     """A user's node or function. It is exact only while its code and its attributes show that it has no memory."""
 
-    def __init__(self, node: Any, recording: Recording) -> None:
+    def __init__(self, node: Any, recording: TraceRecording) -> None:
         super().__init__(node, recording)
-        self._memory: list[Step] = []
+        self._memory: list[TraceStep] = []
         self._has_memory = _RULES[facts_of(node).lineage] not in (Lineage, _AtMost, type(self))
 
     def opened(self) -> None:
         self._attributes = OwnAttributes(self.node)
         self._has_memory = self._has_memory or self._attributes.may_keep()
 
-    def take(self, step: Step, item: Any) -> Any:
+    def take(self, step: TraceStep, item: Any) -> Any:
         self._memory.append(step)
         self._notice_changes()
         return super().take(step, item)
@@ -401,14 +401,14 @@ class _AtMost(Lineage):
 class _AtMostOfKey(_AtMost):
     """A KeyedStep. While it keeps only `PerKey` values: at most the items of the key, since that last had nothing."""
 
-    def __init__(self, node: Any, recording: Recording) -> None:
+    def __init__(self, node: Any, recording: TraceRecording) -> None:
         super().__init__(node, recording)
         self._dispatch_item, self._call_hook = node._dispatch_item, node._call_hook
         node._dispatch_item, node._call_hook = self._dispatch, self._call
-        self._memory_by_key: dict[Any, list[Step]] = {}
-        self._of_key: list[Step] | None = None
+        self._memory_by_key: dict[Any, list[TraceStep]] = {}
+        self._of_key: list[TraceStep] | None = None
 
-    def take(self, step: Step, item: Any) -> Any:
+    def take(self, step: TraceStep, item: Any) -> Any:
         self._memory.append(step)
         return Made(item, (step,))  # with `in_order` it may wait
 
@@ -445,7 +445,7 @@ _RULES: dict[str, type[Lineage]] = {
     "item": Lineage,  # if such a node remembers anything, then only to choose items
     "kept items": _Wrapped,
     "joined windows": _JoinedInWindows,
-    "windows": _Windows,
+    "windows": _WindowLineage,
     "recent rows": _RecentRows,
     "running": _Running,
     "groups": _Groups,
@@ -456,7 +456,7 @@ _RULES: dict[str, type[Lineage]] = {
 """By the kind of lineage that a node declares."""
 
 
-def lineage_of(node: Any, recording: Recording) -> Lineage:
+def lineage_of(node: Any, recording: TraceRecording) -> Lineage:
     """Return the rule for a node that is not open yet."""
     if isinstance(node, Source | Sink):  # neither makes results of items, so their code need not be read
         return Lineage(node, recording)

@@ -21,7 +21,7 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.tracing.lateness import record_late
 from streamweave_lab.engine.tracing.lineage import Made, lineage_of
-from streamweave_lab.engine.tracing.steps import Move, Step
+from streamweave_lab.engine.tracing.steps import Move, TraceStep
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import END, Wait
@@ -36,7 +36,7 @@ _MOST_WAITS = 1000
 """A source is cut short when it has asked to wait so many times in a row; 100 times as often if it is sure to end."""
 
 
-class Recorded(NodeRunner):
+class RecordedRunner(NodeRunner):
     """Records a step or a sink."""
 
     core: TracedCore
@@ -46,7 +46,7 @@ class Recorded(NodeRunner):
         self.recording = core.recording
         self.lineage = lineage_of(node, core.recording)
         self.use_logic(self._process)
-        self.sent: dict[str, list[Step]] = {f"{node.name}.{port}": [] for port in node.outputs}
+        self.sent: dict[str, list[TraceStep]] = {f"{node.name}.{port}": [] for port in node.outputs}
         self.cause: Move | None = None
         """The move behind the watermark or barrier that the node is acting on."""
         self.ending: Move | None = None
@@ -55,7 +55,7 @@ class Recorded(NodeRunner):
         self._refused: Made | None = None
         self._last_watermark = -inf
 
-    def sent_to(self, channel: Channel) -> list[Step]:
+    def sent_to(self, channel: Channel) -> list[TraceStep]:
         """Return all steps that were sent on an input of this node."""
         return self.core.recorded[channel.sender].sent[channel.source]
 
@@ -95,7 +95,7 @@ class Recorded(NodeRunner):
         cause = self.ending if is_unpaired and self.facts.waits_for == "partner" else self.cause
         for index, made in enumerate(origins):
             time = times[index] if times else None
-            step = Step(name, place, made.item, time, made.parents, span=made.span, sent_at=cause)
+            step = TraceStep(name, place, made.item, time, made.parents, span=made.span, sent_at=cause)
             self.sent[place].append(self.recording.add(step))
             if not self.outs[port]:
                 why = f"{name} found no partner for it, and " if is_unpaired else ""
@@ -177,13 +177,13 @@ class Recorded(NodeRunner):
         return self.ending is not None and self.ending.kind == "cut"
 
 
-class _RecordedMoves(Recorded, StampingRunner):
+class _RecordedMoves(RecordedRunner, StampingRunner):
     """Records why the watermark of a source or a SetTime moves."""
 
     def __init__(self, core: TracedCore, index: int, node: Any) -> None:
         super().__init__(core, index, node)
         self._moves = core.recording.watermarks[node.name] = []
-        self._arriving: Step | None = None
+        self._arriving: TraceStep | None = None
         self._last_mark: float | None = None
 
     def _mark_all(self, mark: Watermark | Barrier) -> None:
@@ -280,18 +280,18 @@ class RecordedSource(_RecordedMoves, SourceRunner):
             self.ending = self._move("cut" if self.cut_reason else "end", max(self.newest, self.promised))
         super().inject(barrier)
 
-    def _arrive(self, item: Any) -> Step | None:
+    def _arrive(self, item: Any) -> TraceStep | None:
         """Return the step of the next item; None if the trace has enough."""
         if self.core.is_full:
             self.cut_reason = "has more items"
             return None
         items = self.recording.items
-        items.append(self.recording.add(Step(self.node.name, "", item, None, (), n=len(items) + 1)))
+        items.append(self.recording.add(TraceStep(self.node.name, "", item, None, (), n=len(items) + 1)))
         return items[-1]
 
 
-def with_recording(kind: type[NodeRunner]) -> type[Recorded]:
+def with_recording(kind: type[NodeRunner]) -> type[RecordedRunner]:
     """Return a subclass of a kind of runner that also records."""
-    of_step = _RecordedSetTime if issubclass(kind, StampingRunner) else Recorded
+    of_step = _RecordedSetTime if issubclass(kind, StampingRunner) else RecordedRunner
     recorded = RecordedSource if issubclass(kind, SourceRunner) else of_step
     return type(f"Recorded{kind.__name__}", (recorded, kind), {})

@@ -29,8 +29,8 @@ from streamweave_lab.engine.tracing.copies import copy_of_node
 from streamweave_lab.engine.tracing.forecast import forecast
 from streamweave_lab.engine.tracing.lineage import unused_text
 from streamweave_lab.engine.tracing.refusals import MOST_ITEMS, check_traceable
-from streamweave_lab.engine.tracing.runners import Recorded, RecordedSource, with_recording
-from streamweave_lab.engine.tracing.steps import Move, Recording, Step, TraceFull
+from streamweave_lab.engine.tracing.runners import RecordedRunner, RecordedSource, with_recording
+from streamweave_lab.engine.tracing.steps import Move, TraceFull, TraceRecording, TraceStep
 from streamweave_lab.errors import ConfigError, RunFailedError, user_failure
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.facts import facts_of, has_own_code
@@ -73,7 +73,7 @@ class TracedCore(Core):
     def __init__(self, graph: Graph, nodes: Sequence[Node], config: Config | None, most_items: int) -> None:
         secrets = Secrets()
         secrets.learn(config, graph)
-        self.recording = Recording(graph.name, ItemTexts(graph.redact, secrets))
+        self.recording = TraceRecording(graph.name, ItemTexts(graph.redact, secrets))
         self.causes: dict[Watermark, Move | None] = {}
         self.most_items = most_items
         self.cleanup = ExitStack()
@@ -83,7 +83,7 @@ class TracedCore(Core):
         clock = VirtualClock()
         self.timers = VirtualHost(clock)
         super().__init__(graph, nodes, clock, self.timers, 1, config)
-        self.recorded = cast("list[Recorded]", self.runners)
+        self.recorded = cast("list[RecordedRunner]", self.runners)
         self.calling = [cast("RecordedCall", runner) for runner in self.runners if runner.facts.makes_calls]
         self.recording.sinks = [runner.node.name for runner in self.runners if runner.index in self.sinks]
 
@@ -128,7 +128,7 @@ class TracedCore(Core):
         super()._handle_error(error)
 
 
-def record(graph: Graph, config: Config | None, items: int, inputs: Mapping[str, Any]) -> Recording:
+def record(graph: Graph, config: Config | None, items: int, inputs: Mapping[str, Any]) -> TraceRecording:
     """Run the first `items` items, and return what happened. The arguments and errors are those of `Graph.trace`."""
     check_traceable(graph, items, inputs)
     nodes = [copy_of_node(node, inputs) for node in graph]
@@ -230,7 +230,7 @@ def _add_notes(core: TracedCore, facts: list[Fact]) -> None:
 def _end_unused_steps(core: TracedCore) -> None:
     """Give every step an end at each node that has made nothing of it."""
     recording = core.recording
-    settled: dict[str, set[Step]] = {name: set() for name in core.by_name}  # by node: what it has sent on or ended
+    settled: dict[str, set[TraceStep]] = {name: set() for name in core.by_name}  # by node: what it has sent on or ended
     for step in reversed(recording.steps):
         for end in step.ends:
             settled[end.node].add(step)

@@ -27,7 +27,7 @@ class TraceFull(BaseException):
     """A trace has passed one of its limits. This is no Exception, so that no node takes it for its own failure."""
 
 
-class Span(NamedTuple):
+class WindowSpan(NamedTuple):
     """A window of event time, from `start` to before `end`, and a key in it."""
 
     start: float
@@ -45,7 +45,7 @@ class Move:
     arrival: int
     """How many items had arrived by then."""
     watermark: float
-    item: Step | None = None
+    item: TraceStep | None = None
     lag: float = 0.0
 
     @property
@@ -66,7 +66,7 @@ class Move:
 
 
 @dataclass(eq=False, slots=True)
-class Step:
+class TraceStep:
     """An item as it left a node. With neither `port` nor `n`, it stands for what a node remembers of its parents."""
 
     node: str
@@ -74,12 +74,12 @@ class Step:
     """Such as "parse.out"; "" for an item that its source has refused."""
     item: Any
     time: float | None
-    parents: tuple[Step, ...]
+    parents: tuple[TraceStep, ...]
     is_exact: bool = True
     """False if the node has made the item of at most these parents."""
     n: int = 0
     """The number of a source's item; 0 for other steps."""
-    span: Span | None = None
+    span: WindowSpan | None = None
     """The window of which this is a result."""
     sent_at: Move | None = None
     """The move that made the node send it; None if an item or the clock did."""
@@ -88,11 +88,11 @@ class Step:
     is_cut: bool = False
     """Whether it, or a step of which it is made, was sent because the trace has cut a source short."""
     index: int = 0
-    """Its place in `Recording.steps`."""
+    """Its place in `TraceRecording.steps`."""
     arrival: int = 0
     """How many items had arrived when it was sent."""
-    children: list[Step] = field(default_factory=list, repr=False)
-    ends: list[End] = field(default_factory=list, repr=False)
+    children: list[TraceStep] = field(default_factory=list, repr=False)
+    ends: list[StepEnd] = field(default_factory=list, repr=False)
 
     @property
     def place(self) -> str:
@@ -101,10 +101,10 @@ class Step:
 
 
 @dataclass(eq=False, frozen=True, slots=True)
-class End:
+class StepEnd:
     """Where and why a step went no further, or left the ordinary way."""
 
-    step: Step
+    step: TraceStep
     node: str
     kind: Literal["sink", "dropped", "late", "partly late", "refused", "unused", "unfinished"]
     text: str
@@ -112,28 +112,28 @@ class End:
     arrival: int
     closed_at: Move | None = None
     """Of a late item: the move from which on it was late."""
-    span: Span | None = None
+    span: WindowSpan | None = None
     """Of a late item: the window that it has missed."""
 
 
 @dataclass
-class Recording:
+class TraceRecording:
     """All that one trace has seen."""
 
     name: str
     texts: ItemTexts
     """Writes items and errors as the graph's `redact` allows, and without secrets."""
-    steps: list[Step] = field(default_factory=list)
+    steps: list[TraceStep] = field(default_factory=list)
     """Each comes after its parents."""
-    items: list[Step] = field(default_factory=list)
+    items: list[TraceStep] = field(default_factory=list)
     """The items of the sources, in the order of their arrival."""
-    results: list[End] = field(default_factory=list)
+    results: list[StepEnd] = field(default_factory=list)
     """The arrivals at sinks. They are numbered from 1 too."""
     sinks: list[str] = field(default_factory=list)
     watermarks: dict[str, list[Move]] = field(default_factory=dict)
     """By source or SetTime: the moves with which its watermark rose."""
     source_count: int = 0
-    new_times: dict[Step, float] = field(default_factory=dict)
+    new_times: dict[TraceStep, float] = field(default_factory=dict)
     """By item of a source: the last event time that a SetTime has given to it, or to what was made of it."""
     frontiers: dict[str, list[tuple[float, Move]]] = field(default_factory=dict)
     """By node: each value of its frontier, with the move that led to it."""
@@ -146,11 +146,11 @@ class Recording:
     """Whether a source had more items, or may get more."""
     has_given_inputs: bool = False
     """Whether `inputs=` stood in for a source. A run may then have other items before and between these."""
-    missed: dict[tuple[str, Any], list[tuple[Step, float, float]]] = field(default_factory=dict)
+    missed: dict[tuple[str, Any], list[tuple[TraceStep, float, float]]] = field(default_factory=dict)
     """By node and key: each late step, and the stretch of event time that it covers, sorted by time."""
     _links: int = 0
 
-    def add(self, step: Step) -> Step:
+    def add(self, step: TraceStep) -> TraceStep:
         """Record a step, with a copy of its item, because a later node may change that. Raises: TraceFull."""
         if len(self.steps) >= MOST_STEPS:
             raise TraceFull(f"{step.node} takes it past {MOST_STEPS:,} steps (items at ports)")
@@ -174,14 +174,20 @@ class Recording:
             raise TraceFull(f"{node} takes it past {MOST_LINKS:,} links from a result to one of its items")
 
     def end(
-        self, step: Step, node: str, kind: Any, text: str, closed_at: Move | None = None, span: Span | None = None
-    ) -> End:
+        self,
+        step: TraceStep,
+        node: str,
+        kind: Any,
+        text: str,
+        closed_at: Move | None = None,
+        span: WindowSpan | None = None,
+    ) -> StepEnd:
         """Record an end of a step."""
-        end = End(step, node, kind, text, len(self.items), closed_at, span)
+        end = StepEnd(step, node, kind, text, len(self.items), closed_at, span)
         step.ends.append(end)
         return end
 
-    def shown(self, step: Step) -> str:
+    def shown(self, step: TraceStep) -> str:
         """Return the text of a step's item that may be shown, in one line."""
         return printable_line(self.texts.item(step.place, step.item))
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, SourceItem, origin_of, source_items_of, way_of
 from streamweave_lab.engine.tracing.finding import Finder
-from streamweave_lab.engine.tracing.steps import Recording, Step
+from streamweave_lab.engine.tracing.steps import TraceRecording, TraceStep
 from streamweave_lab.extras import if_installed, needing
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.grouping import grouped
@@ -45,7 +45,7 @@ class Trace:
     redacted.
     """
 
-    def __init__(self, recording: Recording) -> None:
+    def __init__(self, recording: TraceRecording) -> None:
         self._recording = recording
         self._finders = {
             "item": Finder(dict(enumerate(recording.items, 1))),
@@ -112,7 +112,7 @@ class Trace:
 
         recording = self._recording
         rows: list[tuple[Any, ...]] = []
-        numbers: dict[Step, int | None] = {}
+        numbers: dict[TraceStep, int | None] = {}
         for step in recording.steps:
             origins = {step.n} if step.n else {numbers[parent] for parent in step.parents}
             numbers[step] = origins.pop() if len(origins) == 1 else None
@@ -169,7 +169,7 @@ class Trace:
             lines.append(f"It ends after item {len(recording.items)}, because {recording.failure}.")
         return "\n".join(lines + recording.notes)
 
-    def _allowed(self, step: Step) -> Any:
+    def _allowed(self, step: TraceStep) -> Any:
         texts = self._recording.texts
         if texts.secrets.any or MASK in self._recording.shown(step):
             return self._recording.shown(step)

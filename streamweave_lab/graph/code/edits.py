@@ -7,10 +7,10 @@ An edit can have two effects, and the user is told which:
 - A function looks up its helpers by their global names at each call. If a cell defines a helper again, the edit is
   *effective* at once, in the middle of the run.
 
-`warn_of_old_code` checks for the first before a start. `Edits` checks a working run for both, after each cell. Both use
-`Definitions`, which lists all code that each node uses; a `Definition` describes one function or class, its `subject`.
-Its `code` is the code object that a function had when it was read, and None for a class. A `GlobalLookup` is a global
-name that the code uses, with its namespace and the value that it had then.
+`warn_of_old_code` checks for the first before a start. `CodeEdits` checks a working run for both, after each cell. Both
+use `Definitions`, which lists all code that each node uses; a `Definition` describes one function or class, its
+`subject`. Its `code` is the code object that a function had when it was read, and None for a class. A `GlobalLookup` is
+a global name that the code uses, with its namespace and the value that it had then.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def warn_of_old_code(graph: str, nodes: Sequence[Node]) -> None:
         warnings.warn_explicit(message, RuntimeWarning, "streamweave_lab", 0)
 
 
-class Edits:
+class CodeEdits:
     """The code of a run as it was at the start, to compare it after each cell.
 
     `copied` names the nodes whose functions work in other processes, which no edit reaches.

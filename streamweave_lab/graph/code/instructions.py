@@ -59,7 +59,7 @@ class Instructions(NamedTuple):
     """The attributes, globals and variables of its closure to which it assigns."""
 
 
-class _Step(NamedTuple):
+class _Instruction(NamedTuple):
     """One normalised instruction. `offset` is its position in bytes, and `name` is its canonical opname."""
 
     offset: int
@@ -77,7 +77,7 @@ def instructions_of(code: CodeType) -> Instructions:
     used_variables = [step.argument for step in steps if step.opcode in _VARIABLE_OPCODES]
     variable_numbers = {name: number for number, name in enumerate(dict.fromkeys((*parameters, *used_variables)))}
 
-    def normalised_argument(step: _Step) -> object:
+    def normalised_argument(step: _Instruction) -> object:
         if step.opcode in _JUMP_OPCODES:
             return bisect_left(offsets, step.argument)
         if step.opcode in _VARIABLE_OPCODES:
@@ -132,16 +132,16 @@ def closure_of(function: FunctionType) -> dict[str, Any]:
     return values
 
 
-def _normalised_steps(code: CodeType) -> Iterator[_Step]:
+def _normalised_steps(code: CodeType) -> Iterator[_Instruction]:
     instructions = [each for each in dis.get_instructions(code) if each.opname not in _IGNORED_OPNAMES]
     for each, following in zip(instructions, [*instructions[1:], None], strict=True):
         name = each.opname.replace("_BORROW", "")  # an optimised variant of Python 3.14
         if name in _FUSED_OPNAMES:  # STORE_FAST_LOAD_FAST becomes STORE_FAST and LOAD_FAST
             first, _, second = name.partition("_FAST_")
-            yield _Step(each.offset, f"{first}_FAST", each.opcode, each.argval[0])
-            yield _Step(each.offset, second, each.opcode, each.argval[1])
+            yield _Instruction(each.offset, f"{first}_FAST", each.opcode, each.argval[0])
+            yield _Instruction(each.offset, second, each.opcode, each.argval[1])
         elif not _stores_class_metadata(following):  # otherwise `each` loads the value that is to be left out
-            yield _Step(each.offset, _CANONICAL_OPNAMES.get(name, name), each.opcode, _argument(code, each))
+            yield _Instruction(each.offset, _CANONICAL_OPNAMES.get(name, name), each.opcode, _argument(code, each))
 
 
 def _stores_class_metadata(instruction: dis.Instruction | None) -> bool:

@@ -16,7 +16,7 @@ _FEW_NODES = 8
 
 
 @dataclass(eq=False)
-class Frame:
+class PartOutline:
     """The line around a part."""
 
     name: str
@@ -28,7 +28,7 @@ class Card:
 
     node: NodeShape
     caption: str = ""
-    frames: list[Frame] = field(default_factory=list)
+    frames: list[PartOutline] = field(default_factory=list)
     ins: list[Wire] = field(default_factory=list)
     outs: list[Wire] = field(default_factory=list)
 
@@ -50,7 +50,7 @@ class Wire:
     is_tag: bool = False
 
 
-class Sketch:
+class DrawingSketch:
     """The cards and wires of a graph. `captions` has texts for nodes by name, and for edges by their two ports."""
 
     def __init__(self, shape: GraphShape, captions: dict[str | tuple[str, str], str]) -> None:
@@ -85,7 +85,7 @@ def _frame_parts(cards: list[Card], depth: int) -> None:
         while new := {further for each in new for further in after[each]} - reached:
             reached = reached | new
         for piece in grouped((stages[card] if name in reached else 0, card) for card in members).values():
-            frame = Frame(name)
+            frame = PartOutline(name)
             for card in piece:
                 card.frames.append(frame)
             _frame_parts(piece, depth + 1)

@@ -19,7 +19,7 @@ from streamweave_lab.graph.drawing.layout.curves import curve_of, outline
 from streamweave_lab.graph.drawing.layout.place import Placed
 from streamweave_lab.graph.drawing.layout.sizes import LINE, NOTE_SIZE, TAG_HEIGHT, shortened, text_width
 from streamweave_lab.graph.drawing.shape import GraphShape, describe
-from streamweave_lab.graph.drawing.sketch import Card, Frame, Sketch, Wire
+from streamweave_lab.graph.drawing.sketch import Card, DrawingSketch, PartOutline, Wire
 
 Tone = Literal["failed", "marked"]
 """The trouble of a node. It is marked if an alarming incident began there."""
@@ -74,7 +74,7 @@ def draw_svg(shape: GraphShape, look: GraphLook | None = None) -> str:
         name: shortened(each.caption, MAX_CAPTION) for name, each in look.nodes.items()
     }
     captions |= {ports: shortened(caption, MAX_CAPTION) for ports, caption in look.edges.items()}
-    sketch = Sketch(shape, captions)
+    sketch = DrawingSketch(shape, captions)
     placed = best_layout(sketch, WIDTH)
     size = f'width="{placed.width}" height="{placed.height}"'
     head = (
@@ -85,7 +85,7 @@ def draw_svg(shape: GraphShape, look: GraphLook | None = None) -> str:
     parts = [
         f"{head}<title>{_escape(describe(shape))}</title>",
         f'<rect {size} rx="6"{_paint(fill="paper")}/><g{_paint(fill="soft")}>',
-        *(_draw_frame(frame, box) for frame, box in placed.boxes.items() if isinstance(frame, Frame)),
+        *(_draw_frame(frame, box) for frame, box in placed.boxes.items() if isinstance(frame, PartOutline)),
         f'<g{_paint(fill="wire", stroke="wire")} stroke-width="1.5">',
         *(_draw_wire(wire, placed) for wire in placed.ways),
         "</g>",
@@ -125,7 +125,7 @@ def _fitted(text: str, room: int) -> str:
     return next((each for each in shorter if text_width(each) <= room), "")
 
 
-def _draw_frame(frame: Frame, box: Box) -> str:
+def _draw_frame(frame: PartOutline, box: Box) -> str:
     place = f'x="{box.x}" y="{box.y}" width="{box.width}" height="{box.height}"'
     title = _text(box.x + 10, box.y + 15, shortened(frame.name), _BOLD)
     return f'<rect {place} rx="8" stroke-opacity="0.6"{_paint(fill="frame", stroke="rim")}/>{title}'

@@ -29,7 +29,7 @@ from streamweave_lab.graph.fields.on_rows import Function, condition_of, functio
 from streamweave_lab.graph.operations.foreign_names import advice_for, from_ufunc, numpy_error
 from streamweave_lab.graph.operations.methods import argument_problem
 from streamweave_lab.graph.operations.shown import bracketed
-from streamweave_lab.graph.operations.table import OPERATIONS, Operation
+from streamweave_lab.graph.operations.table import OPERATIONS, ColOperation
 from streamweave_lab.graph.values.casting import TYPES
 from streamweave_lab.graph.values.comparing import member_of
 from streamweave_lab.graph.values.missing import is_missing
@@ -37,7 +37,7 @@ from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.declarations import Declaration
-    from streamweave_lab.graph.operations.clocks import Clock
+    from streamweave_lab.graph.operations.clocks import TimeFacts
 
 
 _FORMATTED = re.compile(r"(?<![A-Za-z])(?:col|setting)\('[^']+'\)")
@@ -467,13 +467,13 @@ class Expression:
         return self._operation.show(self)
 
     @property
-    def _operation(self) -> Operation:
+    def _operation(self) -> ColOperation:
         """Its row in the table of operations."""
         return OPERATIONS[self.symbol]
 
     @cached_property
     def _gives(self) -> builtins.str:
-        """The type of its values, in the words of `Operation.gives`."""
+        """The type of its values, in the words of `ColOperation.gives`."""
         gives = self._operation.gives
         return gives if isinstance(gives, str) else gives(self)
 
@@ -483,7 +483,7 @@ class Expression:
         return repr(self)
 
     @cached_property
-    def _clock(self) -> Clock:
+    def _clock(self) -> TimeFacts:
         """The clock of its times. For a field, the engine may set this; see `operations/clocks.py`."""
         return self._operation.clock(self)
 

@@ -16,7 +16,7 @@ from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.walks import edges_before
 
 
-class Presence(IntEnum):
+class FieldPresence(IntEnum):
     """In which rows a field is present. Where streams meet, the greatest of their values counts."""
 
     IN_ALL_OR_NONE = 0
@@ -27,11 +27,11 @@ class Presence(IntEnum):
     """The field is optional."""
 
 
-def presence_of(graph: Graph, node: str, field: str) -> Presence:
+def presence_of(graph: Graph, node: str, field: str) -> FieldPresence:
     """Return what is known of a field in the rows that reach a node."""
     edges = edges_before(graph, node, follows=_has_fields_of_input)
     origins = {edge.source.node.name for edge in edges if not _has_fields_of_input(edge)}
-    return max((_presence_in_output(graph[name], field) for name in origins), default=Presence.IN_ALL_OR_NONE)
+    return max((_presence_in_output(graph[name], field) for name in origins), default=FieldPresence.IN_ALL_OR_NONE)
 
 
 def _has_fields_of_input(edge: Edge) -> bool:
@@ -41,18 +41,18 @@ def _has_fields_of_input(edge: Edge) -> bool:
     return edge.source.name == "late" or (keeps_fields and len(edge.source.node.inputs) == 1)
 
 
-def _presence_in_output(node: Node, field: str) -> Presence:
+def _presence_in_output(node: Node, field: str) -> FieldPresence:
     """Return the presence of a field in the rows of a node that decides which fields they have."""
     facts = facts_of(node)
     is_table = isinstance(node, GivesColumns) and node._is_table()
     if is_table or facts.picks is not None or facts.columns is not None:  # all its rows have the same columns
-        return Presence.IN_ALL_OR_NONE
+        return FieldPresence.IN_ALL_OR_NONE
     rows = facts.contents()  # if a source was given a list, that can be searched
     if facts.sends != "items" or not isinstance(rows, list | tuple):
-        return Presence.UNKNOWN
+        return FieldPresence.UNKNOWN
     for row in rows:
         if not isinstance(row, dict):
-            return Presence.UNKNOWN
+            return FieldPresence.UNKNOWN
         if field in row:  # this row has it, and the row that the engine asks about does not
-            return Presence.IN_SOME
-    return Presence.IN_ALL_OR_NONE
+            return FieldPresence.IN_SOME
+    return FieldPresence.IN_ALL_OR_NONE

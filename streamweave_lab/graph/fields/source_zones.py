@@ -13,12 +13,12 @@ from streamweave_lab.graph.fields.settings import Bind
 from streamweave_lab.graph.fields.times import NamedTime, changing_zone_of, named_time_of
 from streamweave_lab.graph.items.date_formats import NO_YEAR
 from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.operations.clocks import UNKNOWN, Clock
+from streamweave_lab.graph.operations.clocks import UNKNOWN, TimeFacts
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.grouping import grouped
 
-Clocks = dict[str, Clock]
+Clocks = dict[str, TimeFacts]
 """By the name of a field."""
 
 
@@ -68,8 +68,8 @@ def _clocks_of_time(node: Node, named: NamedTime, taken: Clocks) -> Clocks:
         raise GraphError(f"{node!r}: its time= is read with the format {before.yearless_format!r}, which {NO_YEAR}")
     if before.is_from_epoch and named.zone != before.zone:
         raise GraphError(f'{node!r}: its time= comes from sw.from_epoch, which gives times in UTC; give zone="UTC"')
-    given = dict.fromkeys(named.expression.fields, Clock(named.zone))
-    is_on_that_clock = named.zone is not None and _with_clocks(given, named.expression)._clock == Clock(named.zone)
+    given = dict.fromkeys(named.expression.fields, TimeFacts(named.zone))
+    is_on_that_clock = named.zone is not None and _with_clocks(given, named.expression)._clock == TimeFacts(named.zone)
     return given if is_on_that_clock else {}
 
 

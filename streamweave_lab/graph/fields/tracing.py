@@ -4,7 +4,7 @@ A source of texts, such as a CSV file without types, needs this to decide which 
 calls `field_uses` when it is built. The result has a set of `Use` flags for each field, such as CALCULATED or TEXT.
 
 From each source the edges are followed downstream. The facts of each node name its *readers*: `sw.col` expressions
-(trees with a `symbol` and `operands`), and functions of the user's. Each node also gets a `View`: the uses as they
+(trees with a `symbol` and `operands`), and functions of the user's. Each node also gets a `OwnUses`: the uses as they
 would be if the graph ended there. For a node that gives cells to the user's code, the view also lacks the steps before
 it that only convert cells in passing, such as a Select.
 
@@ -34,7 +34,7 @@ from streamweave_lab.graph.fields.hidden_cells import HiddenCells, uses_of_cells
 from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, Values, bound, settings_of
 from streamweave_lab.graph.fields.times import named_time_of
-from streamweave_lab.graph.fields.uses import NO_USES, CellOrigin, FieldUses, GivesTexts, Use, View, merged
+from streamweave_lab.graph.fields.uses import NO_USES, CellOrigin, FieldUses, GivesTexts, OwnUses, Use, merged
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.operations.operand_uses import constants_in, fields_required_by, uses_of_inputs
 from streamweave_lab.graph.operations.table import Trait
@@ -167,7 +167,7 @@ class _Trace:
 
     def uses(self, texts: frozenset[str] = frozenset()) -> FieldUses:
         """Return the findings. `texts` are those in the user's code."""
-        views: dict[str, View] = {}
+        views: dict[str, OwnUses] = {}
         so_far: dict[str, FieldUses] = {}
         needed: dict[str, FieldUses] = {}  # like `so_far`, but without side effects
         for node, facts in self._facts.items():
@@ -180,7 +180,7 @@ class _Trace:
                 feeds_code = node in self.senders and self._feeds_code(node)
                 uses = merged([own, *needed_before]) if feeds_code else so_far[node]
                 needs_all_rows = node in self.senders and (facts.depends_on_order or not facts.passes_fields)
-                views[node] = View(node, own, uses, needs_all_rows, feeds_code)
+                views[node] = OwnUses(node, own, uses, needs_all_rows, feeds_code)
         whole = merged([FieldUses(texts=texts), *(view.own for view in views.values())])
         return replace(whole, views=tuple(views.values()), cells=self._cells(whole), hidden=dict(self._hidden(whole)))
 

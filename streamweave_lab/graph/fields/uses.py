@@ -79,7 +79,7 @@ class FieldUses:
     """The fields that a cast gets, which needs no conversion by the source."""
     behind_joins: frozenset[str] = frozenset()
     """The names that are read behind a join, where they may mean a field of the other side."""
-    views: tuple[View, ...] = ()
+    views: tuple[OwnUses, ...] = ()
     """One for each node that gets the items."""
     cells: Mapping[str, dict[str, CellOrigin]] = field(default_factory=dict)
     """By node: the fields of its expressions that are cells."""
@@ -145,10 +145,10 @@ class FieldUses:
         words = self.function_texts if name in self.function_texts else None
         return use, self.needs_values(name), self.is_table, bool(use or self.shows_all), words
 
-    def other_user(self, view: View, name: str) -> str:
+    def other_user(self, view: OwnUses, name: str) -> str:
         """Return the node because of which a column has another type than in this view."""
 
-        def influence(other: View) -> tuple[bool, bool, bool]:
+        def influence(other: OwnUses) -> tuple[bool, bool, bool]:
             alone, both = view.uses, merged([view.uses, other.own])
             return (
                 both.needs_values(name) != alone.needs_values(name),
@@ -184,7 +184,7 @@ def merged(parts: Sequence[FieldUses]) -> FieldUses:
 
 
 @dataclass(frozen=True, eq=False)
-class View:
+class OwnUses:
     """The uses that one node would have asked for, without later nodes and other branches."""
 
     node: str

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import TypeVar
 
-from streamweave_lab.showing import Advice
+from streamweave_lab.showing import WithRemedy
 
 T = TypeVar("T")
 
@@ -14,7 +14,7 @@ MOST_COLLECTED = 10_000_000
 """The most items that are collected from one iterator."""
 
 
-class TooManyItemsError(ValueError, Advice):
+class TooManyItemsError(ValueError, WithRemedy):
     """An iterator has given more items than are collected at once."""
 
 

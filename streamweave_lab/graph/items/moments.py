@@ -78,7 +78,7 @@ def joined(stays: Sequence[Stay]) -> Stay:
     return items, tuple(sample), came
 
 
-class Ledger:
+class StayLedger:
     """The stays of items that leave in the order in which they came."""
 
     def __init__(self) -> None:

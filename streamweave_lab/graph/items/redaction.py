@@ -30,7 +30,7 @@ from streamweave_lab.errors import (
     user_failure,
 )
 from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.showing import Advice, error_chain, show_briefly, show_error, show_frames, show_traceback
+from streamweave_lab.showing import WithRemedy, error_chain, show_briefly, show_error, show_frames, show_traceback
 
 Redact = Callable[[str, Any], Any]
 """A function `redact(port, item)`, such as `redact("parse.out", row)`, that returns what may be shown of the item."""
@@ -114,12 +114,12 @@ def redact_error(redact: Redact, error: BaseException) -> str:
     """Return the error's `repr` or, if the graph has its own `redact`, only its type: the text may quote an item.
 
     Three kinds of text are always shown: the operating system's for an OSError, that of the errors in `QUOTE_NO_ITEM`,
-    and that of an `Advice` without what it quotes.
+    and that of a `WithRemedy` without what it quotes.
     """
     if redact is show_item or isinstance(error, QUOTE_NO_ITEM):
         return show_error(error)
-    # An Advice is an error of this package that quotes outside text only in parentheses.
-    if isinstance(error, Advice):
+    # A WithRemedy is an error of this package that quotes outside text only in parentheses.
+    if isinstance(error, WithRemedy):
         return without_quotes(show_error(error))
     text = "<not shown: the graph redacts>"
     if isinstance(error, OSError) and type(error.errno) is int and error.errno in errorcode:  # it may be any value
@@ -128,7 +128,7 @@ def redact_error(redact: Redact, error: BaseException) -> str:
 
 
 def without_quotes(advice: str) -> str:
-    """Return the text of an `Advice` without what stands in parentheses, also if it was cut off inside them."""
+    """Return the text of a `WithRemedy` without what stands in parentheses, also if it was cut off inside them."""
     return re.sub(r" \(.*(\)|…$)", "", advice, flags=re.DOTALL)
 
 

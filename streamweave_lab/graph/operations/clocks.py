@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.fields.expressions import Expression
 
 
-class Clock(NamedTuple):
+class TimeFacts(NamedTuple):
     """The facts that the graph gives about the times of an expression."""
 
     zone: tzinfo | None = None
@@ -25,40 +25,40 @@ class Clock(NamedTuple):
     """The format that has put them all into 1900."""
 
 
-UNKNOWN = Clock()
+UNKNOWN = TimeFacts()
 
 
-def unknown(_expression: Expression) -> Clock:
+def unknown(_expression: Expression) -> TimeFacts:
     """Nothing is known of the result."""
     return UNKNOWN
 
 
-def kept(expression: Expression) -> Clock:
+def kept(expression: Expression) -> TimeFacts:
     """The result is on the clock of the operands, if all that read fields agree."""
     clocks = {each._clock for each in expression._inputs if each.fields}
     return clocks.pop() if len(clocks) == 1 else UNKNOWN
 
 
-def moved(expression: Expression) -> Clock:
+def moved(expression: Expression) -> TimeFacts:
     """The result is on that clock too, but may be in another year."""
     return kept(expression)._replace(yearless_format=None)
 
 
-def rezoned(expression: Expression) -> Clock:
+def rezoned(expression: Expression) -> TimeFacts:
     """The result has a zone of its own, or the user has taken it away."""
-    return Clock(yearless_format=kept(expression).yearless_format)
+    return TimeFacts(yearless_format=kept(expression).yearless_format)
 
 
-def parsed(expression: Expression) -> Clock:
+def parsed(expression: Expression) -> TimeFacts:
     """The result is read from text, in the format that the second operand gives."""
     date_format = expression.operands[1]
     lacks_year = isinstance(date_format, str) and not has_year(date_format)
     return kept(expression)._replace(yearless_format=date_format if lacks_year else None)
 
 
-def from_epoch(_expression: Expression) -> Clock:
+def from_epoch(_expression: Expression) -> TimeFacts:
     """The result is in UTC."""
-    return Clock(UTC, is_from_epoch=True)
+    return TimeFacts(UTC, is_from_epoch=True)
 
 
 def zone_of_step(expression: Expression) -> tzinfo | None:

@@ -43,7 +43,7 @@ class Trait(Flag):
     """An empty cell does not make it true, whether that counts as text or as missing."""
 
 
-class Operation(NamedTuple):
+class ColOperation(NamedTuple):
     """One row of the table."""
 
     name: str
@@ -63,7 +63,7 @@ class Operation(NamedTuple):
     traits: Trait = Trait.NONE
     subject: Subject | None = None
     """For a method, the values that have it."""
-    clock: Callable[[Expression], clocks.Clock] = clocks.unknown
+    clock: Callable[[Expression], clocks.TimeFacts] = clocks.unknown
     """Returns what is known of its result, if that is a time."""
     reads_zone: bool = False
     """Whether its result depends on the zone in which a time without one is."""
@@ -84,17 +84,17 @@ _DURATION = Subject(Use.CALCULATED, dates.as_duration, timedelta())
 
 def _method(
     name: str, subject: Subject, gives: str, python: Callable[..., Any], on_columns: str = "distinct.method"
-) -> Operation:
-    return Operation(name, shown.method, uses.by_method, gives, methods.on_rows, on_columns, python, subject=subject)
+) -> ColOperation:
+    return ColOperation(name, shown.method, uses.by_method, gives, methods.on_rows, on_columns, python, subject=subject)
 
 
-def _comparison(name: str, python: rows.Operator, traits: Trait = Trait.NONE) -> Operation:
+def _comparison(name: str, python: rows.Operator, traits: Trait = Trait.NONE) -> ColOperation:
     traits |= Trait.PAIRS
-    return Operation(name, shown.infix, uses.compared, "bool", rows.comparison, "logic.comparison", python, traits)
+    return ColOperation(name, shown.infix, uses.compared, "bool", rows.comparison, "logic.comparison", python, traits)
 
 
-def _arithmetic(name: str, python: rows.Operator, on_columns: str, gives: str = "number") -> Operation:
-    return Operation(name, shown.infix, uses.calculated, gives, rows.calculation, on_columns, python)
+def _arithmetic(name: str, python: rows.Operator, on_columns: str, gives: str = "number") -> ColOperation:
+    return ColOperation(name, shown.infix, uses.calculated, gives, rows.calculation, on_columns, python)
 
 
 def _if_any_input(kind: str) -> Callable[[Expression], str]:
@@ -107,12 +107,12 @@ def _type_of_constant(expression: Expression) -> str:
 
 _ROWS = (
     # The first operand of these is a name, a constant or the declaration of a setting.
-    Operation("field", shown.field, uses.passed_on, "any", rows.field, "fields.field"),
-    Operation("value", shown.constant, uses.passed_on, _type_of_constant, rows.constant, "fields.constant"),
-    Operation("setting", shown.setting, uses.passed_on, "any", rows.unbound, "fields.only_on_rows"),
+    ColOperation("field", shown.field, uses.passed_on, "any", rows.field, "fields.field"),
+    ColOperation("value", shown.constant, uses.passed_on, _type_of_constant, rows.constant, "fields.constant"),
+    ColOperation("setting", shown.setting, uses.passed_on, "any", rows.unbound, "fields.only_on_rows"),
     # A list of names, as in `key=["a", "b"]`, and a nested field.
-    Operation("tuple", shown.listed, uses.passed_on, "tuple", rows.members, "fields.only_on_rows"),
-    Operation("part", shown.nested, uses.opened, "any", rows.nested, "fields.only_on_rows"),
+    ColOperation("tuple", shown.listed, uses.passed_on, "tuple", rows.members, "fields.only_on_rows"),
+    ColOperation("part", shown.nested, uses.opened, "any", rows.nested, "fields.only_on_rows"),
 
     _comparison("==", operator.eq, Trait.EQUATES | Trait.EMPTY_IS_FALSE),
     _comparison("!=", operator.ne, Trait.EQUATES),
@@ -120,37 +120,38 @@ _ROWS = (
     _comparison("<=", operator.le),
     _comparison(">", operator.gt),
     _comparison(">=", operator.ge),
-    Operation("&", shown.infix, uses.as_truth, _if_any_input("bool"), rows.and_or, "logic.and_or",
-              operator.and_, Trait.EMPTY_IS_FALSE),
-    Operation("|", shown.infix, uses.as_truth, _if_any_input("bool"), rows.and_or, "logic.and_or",
-              operator.or_, Trait.EMPTY_IS_FALSE),
-    Operation("~", shown.prefix, uses.as_truth, "bool", rows.unary(rows.opposite), "logic.opposite"),
-    Operation("is_in", shown.membership, uses.among_constants, "bool", rows.unary(rows.membership), "logic.membership",
-              traits=Trait.EQUATES | Trait.EMPTY_IS_FALSE),
-    Operation("is_null", shown.call, uses.tested, "bool", rows.is_null, "logic.is_null"),
+    ColOperation("&", shown.infix, uses.as_truth, _if_any_input("bool"), rows.and_or, "logic.and_or",
+                 operator.and_, Trait.EMPTY_IS_FALSE),
+    ColOperation("|", shown.infix, uses.as_truth, _if_any_input("bool"), rows.and_or, "logic.and_or",
+                 operator.or_, Trait.EMPTY_IS_FALSE),
+    ColOperation("~", shown.prefix, uses.as_truth, "bool", rows.unary(rows.opposite), "logic.opposite"),
+    ColOperation("is_in", shown.membership, uses.among_constants, "bool", rows.unary(rows.membership),
+                 "logic.membership", traits=Trait.EQUATES | Trait.EMPTY_IS_FALSE),
+    ColOperation("is_null", shown.call, uses.tested, "bool", rows.is_null, "logic.is_null"),
 
-    Operation("when", shown.branches, uses.in_branches, choices.gives, choices.when, "choices.when"),
-    Operation("coalesce", shown.function, uses.filled, choices.gives, choices.coalesce, "choices.coalesce",
-              traits=Trait.PAIRS | Trait.READS_TEXT),
-    Operation("fill_null", shown.call, uses.filled, "choice", choices.fill_null, "choices.fill_null",
-              traits=Trait.PAIRS | Trait.READS_TEXT | Trait.FILLS),
-    Operation("clip", shown.call, uses.calculated, "choice", choices.clip, "choices.clip"),
-    Operation("cast", shown.call, uses.in_cast, lambda cast: cast.operands[1], rows.unary(rows.cast), "numbers.cast",
-              traits=Trait.READS_TEXT),
+    ColOperation("when", shown.branches, uses.in_branches, choices.gives, choices.when, "choices.when"),
+    ColOperation("coalesce", shown.function, uses.filled, choices.gives, choices.coalesce, "choices.coalesce",
+                 traits=Trait.PAIRS | Trait.READS_TEXT),
+    ColOperation("fill_null", shown.call, uses.filled, "choice", choices.fill_null, "choices.fill_null",
+                 traits=Trait.PAIRS | Trait.READS_TEXT | Trait.FILLS),
+    ColOperation("clip", shown.call, uses.calculated, "choice", choices.clip, "choices.clip"),
+    ColOperation("cast", shown.call, uses.in_cast, lambda cast: cast.operands[1], rows.unary(rows.cast), "numbers.cast",
+                 traits=Trait.READS_TEXT),
 
-    Operation("+", shown.infix, uses.calculated, _if_any_input("str"), rows.calculation, "numbers.plus",
-              operator.add, Trait.PAIRS | Trait.JOINS_TEXTS),
+    ColOperation("+", shown.infix, uses.calculated, _if_any_input("str"), rows.calculation, "numbers.plus",
+                 operator.add, Trait.PAIRS | Trait.JOINS_TEXTS),
     _arithmetic("-", operator.sub, "numbers.arithmetic"),
     _arithmetic("*", operator.mul, "numbers.arithmetic"),
     _arithmetic("/", operator.truediv, "numbers.division", "fraction"),
     _arithmetic("//", operator.floordiv, "numbers.division"),
     _arithmetic("%", operator.mod, "numbers.division"),
     _arithmetic("**", operator.pow, "numbers.power"),
-    Operation("negative", shown.minus, uses.calculated, "number", rows.unary(rows.of_number), "numbers.arithmetic",
-              operator.neg),
-    Operation("abs", shown.function, uses.calculated, "number", rows.unary(rows.of_number), "numbers.arithmetic", abs),
-    Operation("round", shown.call, uses.calculated, "number", rows.unary(rows.of_number), "numbers.nearest",
-              calculating.rounded),
+    ColOperation("negative", shown.minus, uses.calculated, "number", rows.unary(rows.of_number), "numbers.arithmetic",
+                 operator.neg),
+    ColOperation("abs", shown.function, uses.calculated, "number", rows.unary(rows.of_number), "numbers.arithmetic",
+                 abs),
+    ColOperation("round", shown.call, uses.calculated, "number", rows.unary(rows.of_number), "numbers.nearest",
+                 calculating.rounded),
     _method("floor", _NUMBER, "number", calculating.floor, "numbers.floor"),
     _method("ceil", _NUMBER, "number", calculating.ceil, "numbers.ceil"),
     _method("sqrt", _NUMBER, "float", calculating.sqrt, "numbers.sqrt"),

@@ -17,7 +17,7 @@ from streamweave_lab.graph.drawing.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.parts.membership import Membership, membership_in, outermost_parts, supervision_in
 from streamweave_lab.graph.parts.ports import GATHERED, PartIn, PartOut, ends_by_name
-from streamweave_lab.graph.port import ClosedPath, Edge, I_contra, In, Inlet, O_co, Outlet, Port, Side
+from streamweave_lab.graph.port import ClosedPath, Edge, I_contra, In, Inlet, O_co, Outlet, PathSide, Port
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
 from streamweave_lab.showing import did_you_mean
 
@@ -198,7 +198,7 @@ class Part(Inlet[I_contra], Outlet[O_co]):
 
         return mermaid_of(self, style)
 
-    def _head(self) -> Side:
+    def _head(self) -> PathSide:
         ports = [self.inputs["in"]] if "in" in self.inputs else [*self.inputs.values()]
         if not ports:
             raise GraphError(f"part {self.name!r} has no open input; begin a path with it, or give it inputs=")
@@ -206,7 +206,7 @@ class Part(Inlet[I_contra], Outlet[O_co]):
             raise GraphError(f"part {self.name!r} has several inputs; draw to {' or '.join(map(repr, ports))}")
         return ports[0]._head()
 
-    def _tail(self) -> Side:
+    def _tail(self) -> PathSide:
         needed = [
             port
             for name, port in self.outputs.items()

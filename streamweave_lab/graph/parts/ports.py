@@ -17,7 +17,7 @@ from streamweave_lab.graph.checks.structure import is_optional
 from streamweave_lab.graph.declared_ports import attribute_of
 from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.port import Inlet, Outlet, Port, Side
+from streamweave_lab.graph.port import Inlet, Outlet, PathSide, Port
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.parts.part import Part
@@ -47,15 +47,15 @@ class PartPort:
 class PartIn(PartPort, Inlet[Any]):
     """An input of a part. Each of its ends gets every item."""
 
-    def _head(self) -> Side:
-        return Side(self.ends, self.part.edges, (self.part,))
+    def _head(self) -> PathSide:
+        return PathSide(self.ends, self.part.edges, (self.part,))
 
 
 class PartOut(PartPort, Outlet[Any]):
     """An output of a part. The items of its ends are merged."""
 
-    def _tail(self) -> Side:
-        return Side(self.ends, self.part.edges, (self.part,))
+    def _tail(self) -> PathSide:
+        return PathSide(self.ends, self.part.edges, (self.part,))
 
 
 def ends_by_name(part: Part, direction: Direction, declared: Mapping[str, Any] | None) -> dict[str, Ends]:

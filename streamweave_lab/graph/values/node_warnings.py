@@ -34,7 +34,7 @@ class NodeWarnings(Protocol):
         """
 
 
-class Run(Protocol):
+class CallingRun(Protocol):
     """A run, which calls its nodes one at a time."""
 
     graph: Any
@@ -44,7 +44,7 @@ class Run(Protocol):
 
 
 class _CurrentRun(threading.local):
-    run: Run | None = None
+    run: CallingRun | None = None
 
 
 CURRENT_RUN = _CurrentRun()

@@ -23,7 +23,7 @@ from typing import Any, Self
 from pydantic import SecretStr
 from pydantic_core import to_json
 
-from streamweave_lab.config.text import UnreadableError, clean_environ, read_secret, reason_of, strip_secret
+from streamweave_lab.config.text import UnreadableFileError, clean_environ, read_secret, reason_of, strip_secret
 from streamweave_lab.connector_base.http_rules import retry_after
 from streamweave_lab.errors import NotAllowedError, RemoteError, UnreachableError
 from streamweave_lab.extras import needing
@@ -284,7 +284,7 @@ def bearer(
 def _read_token(file: Path) -> SecretStr:
     try:
         text = read_secret(file)
-    except UnreadableError as error:
+    except UnreadableFileError as error:
         raise NotAllowedError(f"the token cannot be read from {file}: {error}") from None
     return _validated_token(text, str(file))
 

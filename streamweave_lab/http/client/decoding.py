@@ -21,7 +21,7 @@ from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, StateError, UnreachableError
 from streamweave_lab.http.client.client import RefusedRequest
 from streamweave_lab.installation import VERSION
-from streamweave_lab.recording.past import Past
+from streamweave_lab.recording.past import PastRuns
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import dropped_at_end
 from streamweave_lab.status.losses import Loss
@@ -64,9 +64,9 @@ def history(document: Any) -> History:
     return History(read(tuple[Version, ...], versions, "the history"))
 
 
-def past(document: Any) -> Past:
+def past(document: Any) -> PastRuns:
     """Return the recorded history of a run. Raises: RemoteError if it cannot be read."""
-    return read(Past, document, "the past")
+    return read(PastRuns, document, "the past")
 
 
 def read(kind: type[T], document: Any, what: str) -> T:

@@ -56,7 +56,7 @@ from streamweave_lab.http.client.remote_questions import RemoteInsight
 from streamweave_lab.http.client.remote_tables import RemoteNode, RemoteRows
 from streamweave_lab.http.client.verb_caller import VerbCaller
 from streamweave_lab.recording.archive import Archive
-from streamweave_lab.recording.past import Past, PastRun
+from streamweave_lab.recording.past import PastRun, PastRuns
 from streamweave_lab.recording.timeline import Timeline
 from streamweave_lab.showing import show
 from streamweave_lab.state.savepoints import Savepoint
@@ -449,7 +449,7 @@ class RemoteRun(AnyRun):
         """Tell a console that it is worth calling `_fetch_past`."""
         return True
 
-    async def _fetch_past(self) -> Past:
+    async def _fetch_past(self) -> PastRuns:
         """Ask the process for the run's recorded history, for a console that has just attached."""
         document = await self._on_own_loop(self._http.get("/past", seconds=_PAST_TIMEOUT_SECONDS))
         return await asyncio.to_thread(decoding.past, document)

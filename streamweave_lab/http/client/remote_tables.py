@@ -24,7 +24,7 @@ from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.http.client.client import BusyError, HttpClient, RefusedRequest
 from streamweave_lab.http.client.polling import SILENT_SECONDS, StatusPoller
-from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, Origin, Tabular
+from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, NodeOrigin, Tabular
 from streamweave_lab.showing import instant
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 
@@ -55,7 +55,7 @@ class RemoteNode(Tabular):
         trouble = trouble_of(run, lambda run: run._poller.last.losses)
         # Tabular finds the rows through this. The server has hidden sensitive values already, so `redact` and
         # `secrets` hide nothing more. `copied` says that this object is not the running node itself.
-        self._table_origin = Origin(
+        self._table_origin = NodeOrigin(
             ref(run), redact=show_item, secrets=Secrets(), copied=True, trouble=trouble, columns=(), remote=rows
         )
 

@@ -1,6 +1,6 @@
 """Decide whether a request may be answered: by its size, its Host header, its rate, and its token.
 
-`Guard` is middleware and sees every request. It checks the size of the headers, then the Host header, then the
+`RequestGuard` is middleware and sees every request. It checks the size of the headers, then the Host header, then the
 number of requests from the client's address. After that, a route that is not open to everybody calls `demand_token`,
 and one that takes a body calls `read_body`. A refusal is a `Problem`: an error answer in JSON.
 
@@ -117,7 +117,7 @@ _HOST = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[^:\[\]]*)(?::\d{1,5})?")
 """A Host header: an IPv6 address in brackets or a name (group 1), and perhaps a port."""
 
 
-class Guard:
+class RequestGuard:
     """ASGI middleware: refuses bad requests, and adds a request id and security headers to every answer.
 
     `hosts` are the names that a Host header may have. `exposed` says whether other machines can reach the server.

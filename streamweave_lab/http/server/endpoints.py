@@ -46,7 +46,7 @@ from streamweave_lab.http.server.tokens import Token
 from streamweave_lab.masking.hiding import hide_in_values
 from streamweave_lab.ops.metrics import prometheus
 from streamweave_lab.recording.archive import Archive
-from streamweave_lab.recording.past import Past
+from streamweave_lab.recording.past import PastRuns
 from streamweave_lab.showing import did_you_mean
 from streamweave_lab.status import health
 from streamweave_lab.status.document import Status
@@ -55,10 +55,10 @@ from streamweave_lab.status.shards.problems import health_text
 from streamweave_lab.threads import soon_on
 
 
-class Recorded(Protocol):
+class RecordMethods(Protocol):
     """The private methods of a run by which its record is read."""
 
-    async def _fetch_past(self) -> Past: ...
+    async def _fetch_past(self) -> PastRuns: ...
 
     def _archive(self) -> Archive | None: ...
 
@@ -66,7 +66,7 @@ class Recorded(Protocol):
 class Api:
     """The run and the other objects that the handlers of one server share."""
 
-    def __init__(self, run: ServableRun, token: Token, limits: Limits, verify: float, recorded: Recorded) -> None:
+    def __init__(self, run: ServableRun, token: Token, limits: Limits, verify: float, recorded: RecordMethods) -> None:
         self.run = run
         self.token = token
         self.limits = limits
@@ -296,7 +296,7 @@ async def _from_archive(api: Api, ask: Callable[[Archive], Future[Any]]) -> Resp
             raise Problem(404, "not-found", str(error)) from None
 
 
-def _model_response(document: BaseModel | Past, headers: Mapping[str, str] | None = None) -> Response:
+def _model_response(document: BaseModel | PastRuns, headers: Mapping[str, str] | None = None) -> Response:
     try:
         text = adapter(type(document)).dump_json(document)
     except ValueError:  # it has text that cannot be encoded, such as half a surrogate pair in an event

@@ -46,10 +46,10 @@ from streamweave_lab.http.models import (
 )
 from streamweave_lab.http.problems import Problem, problem_of, problem_response, to_json
 from streamweave_lab.http.server import endpoints, question_endpoints, table_endpoints
-from streamweave_lab.http.server.access import PROBES, Guard, demand_token
+from streamweave_lab.http.server.access import PROBES, RequestGuard, demand_token
 from streamweave_lab.http.server.endpoints import Answer, Api
 from streamweave_lab.installation import VERSION
-from streamweave_lab.recording.past import Past, PastRun
+from streamweave_lab.recording.past import PastRun, PastRuns
 from streamweave_lab.recording.timeline import Timeline
 from streamweave_lab.status.document import ConfigStatus, Status
 
@@ -220,7 +220,8 @@ TABLE: tuple[Endpoint, ...] = (
     _get_row("/arguments", partial(question_endpoints.ask_node, SettingsQuestion), "What a node was made with",
         "Secrets are masked.", NodeSettings, parameters=(NODE,), problems=(404,)),
     _get_row("/past", endpoints.past, "The last ten minutes, and the runs before this one",
-        "Oldest first: how each run ended, its last Status, and some earlier ones. Earlier runs need a store.", Past),
+        "Oldest first: how each run ended, its last Status, and some earlier ones. Earlier runs need a store.",
+        PastRuns),
     _get_row("/timeline", endpoints.timeline, "The main figures, edits and runs of the last week",
         "Oldest first. Old points cover more seconds, and keep their peaks. Without a store it reaches back a day.",
         Timeline, problems=(404,)),
@@ -267,7 +268,7 @@ def application(api: Api, hosts: frozenset[str], *, exposed: bool) -> Starlette:
     app = Starlette(
         routes=[Route(each.path, partial(_answer, api, each), methods=[each.method]) for each in TABLE],
         # Guard checks each request against the hosts and the limits, before any handler sees it.
-        middleware=[Middleware(Guard, hosts=hosts, limits=api.limits, exposed=exposed)],
+        middleware=[Middleware(RequestGuard, hosts=hosts, limits=api.limits, exposed=exposed)],
         exception_handlers={HTTPException: _on_no_route},
     )
     app.router.redirect_slashes = False
@@ -378,7 +379,7 @@ def _describe_responses(endpoint: Endpoint, schemas: dict[Any, Any]) -> dict[str
         str(status): {"description": description, "content": content}
         for status, description in endpoint.statuses.items()
     }
-    problems = {400, 429, 431, *endpoint.problems}  # `Guard` may refuse any request with the first three
+    problems = {400, 429, 431, *endpoint.problems}  # `RequestGuard` may refuse any request with the first three
     if not endpoint.open:
         problems.add(401)
     if endpoint.needs_leader:

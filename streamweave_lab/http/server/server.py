@@ -40,7 +40,7 @@ with needing("run.serve()", "ops"):
 from types import TracebackType
 
 from streamweave_lab.recording.archive import Archive
-from streamweave_lab.recording.past import Past
+from streamweave_lab.recording.past import PastRuns
 
 _EXPOSED_MESSAGE = (
     "other machines can reach this address, and there is no token; give token_file= (or set STREAMWEAVE_TOKEN_FILE), "
@@ -328,7 +328,7 @@ class RunLink:
         """Add an event to the run, or do nothing if it is gone."""
         internals_of(self._weak_run())._tell(event, message, level)
 
-    async def _fetch_past(self) -> Past:
+    async def _fetch_past(self) -> PastRuns:
         """Return the recorded history of the run."""
         return await internals_of(self._linked_run())._fetch_past()
 

@@ -4,7 +4,7 @@ Each request names the node in `node`, and has its arguments as a JSON object in
 function `read(node, origin)`, which `_read_in_thread` calls in a thread. It uses the same code as the tables and charts
 of a local notebook; that code needs optional packages, so it is imported on use.
 
-The `Origin` of a node holds the run's rules for hiding sensitive fields and secrets. Rows and error messages pass
+The `NodeOrigin` of a node holds the run's rules for hiding sensitive fields and secrets. Rows and error messages pass
 through them before they leave the process.
 """
 
@@ -26,7 +26,7 @@ from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.items.redaction import redact_error
 from streamweave_lab.http.problems import Problem
 from streamweave_lab.http.server.endpoints import Api
-from streamweave_lab.operators.values.tabular import Origin
+from streamweave_lab.operators.values.tabular import NodeOrigin
 
 T = TypeVar("T")
 
@@ -47,7 +47,7 @@ class _CheckQuery:
 async def page(api: Api, request: Request) -> Response:
     """GET /table: one page of rows, as text."""
 
-    def read(node: Any, origin: Origin) -> Any:
+    def read(node: Any, origin: NodeOrigin) -> Any:
         from streamweave_lab.tables.rows import read_page
 
         return read_page(node, origin, _table_query(_query_of(request)))
@@ -59,7 +59,7 @@ async def check(api: Api, request: Request) -> Response:
     """GET /table/check: 404 if the node has no table. Otherwise "problem" says why the query does not fit, or is ""."""
     query = _convert(_query_of(request), _CheckQuery)
 
-    def read(node: Any, origin: Origin) -> Any:
+    def read(node: Any, origin: NodeOrigin) -> Any:
         from streamweave_lab.tables.rows import misfit
 
         problem = "" if query.table is None else misfit(node, origin, _table_query(query.table))
@@ -74,7 +74,7 @@ async def check(api: Api, request: Request) -> Response:
 async def values(api: Api, request: Request) -> Response:
     """GET /table/values: all values, for `to_pandas()`."""
 
-    def read(node: Any, origin: Origin) -> list[bytes]:
+    def read(node: Any, origin: NodeOrigin) -> list[bytes]:
         from streamweave_lab.tables.remote.values import TooLargeError, encoded
 
         try:
@@ -97,7 +97,7 @@ async def chart(api: Api, request: Request) -> Response:
     key = (node_name, json.dumps([query.get("reader"), query.get("chart")]))  # "reader" identifies the client's chart
     cached = api.table_threads.take_chart(key)  # remembers what that client has got; None at its first request
 
-    def read(node: Any, origin: Origin) -> Any:
+    def read(node: Any, origin: NodeOrigin) -> Any:
         charts = _import_charts()
         chart_request = _convert(query, charts.Request)
         served = cached or charts.ServedChart(node, origin, chart_request.chart)
@@ -112,7 +112,7 @@ async def chart(api: Api, request: Request) -> Response:
 
 
 async def _read_in_thread(
-    api: Api, request: Request, read: Callable[[Any, Origin], T], cached_origin: Origin | None = None
+    api: Api, request: Request, read: Callable[[Any, NodeOrigin], T], cached_origin: NodeOrigin | None = None
 ) -> T:
     """Call `read(node, origin)` in a thread. With `cached_origin`, the node is not looked up, and `read` gets None."""
     # A client that has seen its run end sends that run's start time, so that it never gets the rows of a newer one.
@@ -123,7 +123,9 @@ async def _read_in_thread(
     return await api.table_threads.in_thread(partial(_read_hiding_errors, api.run, node_name, read, cached_origin))
 
 
-def _read_hiding_errors(run: Any, name: str, read: Callable[[Any, Origin], T], cached_origin: Origin | None) -> T:
+def _read_hiding_errors(
+    run: Any, name: str, read: Callable[[Any, NodeOrigin], T], cached_origin: NodeOrigin | None
+) -> T:
     """Call `read`, and turn its errors into Problems whose text shows nothing sensitive."""
     if cached_origin is None:
         node = _find_table_node(run, name)

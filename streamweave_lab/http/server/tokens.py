@@ -14,7 +14,7 @@ import secrets
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from streamweave_lab.config.text import UnreadableError, clean_environ, read_secret, strip_secret
+from streamweave_lab.config.text import UnreadableFileError, clean_environ, read_secret, strip_secret
 from streamweave_lab.errors import ConfigError
 
 MIN_EXPOSED_LENGTH = 16
@@ -126,7 +126,7 @@ def _read_token(path: Path, exposed: bool) -> str:
     source = f"token file {path}"
     try:
         text = read_secret(path).strip()
-    except UnreadableError as error:
+    except UnreadableFileError as error:
         remedy = "check that the file exists and that the user of this process may read it"
         raise ConfigError(source, (f"it cannot be read: {error}; {remedy}",)) from error
     return _validated(text, source, exposed)

@@ -1,8 +1,9 @@
 """Chart: the widget that `run["name"].plot()` returns, a Bokeh figure that follows the rows of a node.
 
-A Reader reads the rows in *passes* (a RemoteReader if the run is in another process), and its `maker` turns them into a
-`Drawing`: the *marks* (points or bars) with their texts. `Figure` has only axes, legend and style; the marks go to the
-browser as binary differences. A *view* is one place in a browser page that shows the chart, with a zoom of its own.
+A ChartReader reads the rows in *passes* (a RemoteReader if the run is in another process), and its `maker` turns them
+into a `Drawing`: the *marks* (points or bars) with their texts. `FigureUpdater` has only axes, legend and style; the
+marks go to the browser as binary differences. A *view* is one place in a browser page that shows the chart, with a zoom
+of its own.
 
 The base class, SinkWidget, tracks the visible views and calls `_answer` again and again in its thread. From it come
 `_origin` (the node's run, and whether that has ended), `_present_node()` and `_views`.
@@ -27,17 +28,17 @@ import traitlets
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import NotRunningError, UnreachableError
 from streamweave_lab.jupyter import assets
-from streamweave_lab.jupyter.charts.figure import Figure
+from streamweave_lab.jupyter.charts.figure import FigureUpdater
 from streamweave_lab.jupyter.charts.picture import picture
 from streamweave_lab.jupyter.charts.remote_reader import RemoteReader
 from streamweave_lab.jupyter.charts.saving import page_of
-from streamweave_lab.jupyter.tables.live import LONG_PAUSE_SECONDS, PAUSE_PER_READ_SECOND, SinkWidget, View
+from streamweave_lab.jupyter.tables.live import LONG_PAUSE_SECONDS, PAUSE_PER_READ_SECOND, PageView, SinkWidget
 from streamweave_lab.jupyter.tables.table import captioned_html, trouble_html
-from streamweave_lab.operators.values.tabular import Origin
+from streamweave_lab.operators.values.tabular import NodeOrigin
 from streamweave_lab.tables.charts.changes import SentMarks
 from streamweave_lab.tables.charts.drawing import Drawing
 from streamweave_lab.tables.charts.plan import MisfitError, PlotArguments, checked_arguments
-from streamweave_lab.tables.charts.reading import Reader, plan_for
+from streamweave_lab.tables.charts.reading import ChartReader, plan_for
 from streamweave_lab.tables.charts.thinning import Zoom
 from streamweave_lab.tables.rows import row_count
 
@@ -85,9 +86,9 @@ class Chart(SinkWidget):
 
     _about = traitlets.Dict().tag(sync=True)
 
-    def __init__(self, node: Any, origin: Origin, asked: PlotArguments, options: dict[str, Any]) -> None:
+    def __init__(self, node: Any, origin: NodeOrigin, asked: PlotArguments, options: dict[str, Any]) -> None:
         self._text = f"<chart of {node!r}>"
-        self._figure = Figure(options, self._on_figure_change)
+        self._figure = FigureUpdater(options, self._on_figure_change)
         self._arguments = asked
         self._drawing_lock = RLock()
         """Held while the points or the figure are used: a picture is drawn in another thread."""
@@ -95,9 +96,9 @@ class Chart(SinkWidget):
         about = {"name": node.name, "kind": node.kind, "bokeh": bokeh.__version__, "height": self.figure.height}
         super().__init__(node, origin, finished=False, _about=about)
 
-    def _begin_to_read(self, node: Any, origin: Origin) -> None:
-        self._reading: Reader | RemoteReader | None = (
-            Reader(node, origin, self._arguments)
+    def _begin_to_read(self, node: Any, origin: NodeOrigin) -> None:
+        self._reading: ChartReader | RemoteReader | None = (
+            ChartReader(node, origin, self._arguments)
             if origin.remote is None
             else RemoteReader(origin.remote, self._arguments)
         )
@@ -122,7 +123,7 @@ class Chart(SinkWidget):
             owner = run if origin.copied else node
             finalize(owner, self._drop_points_of, origin).atexit = False
 
-    def _drop_points_of(self, released: Origin) -> None:
+    def _drop_points_of(self, released: NodeOrigin) -> None:
         if self._origin is released:  # else the chart has gone on with a resumed run
             self._reading = None
 
@@ -203,7 +204,7 @@ class Chart(SinkWidget):
 
     # --- Reading and answering ---
 
-    def _answer(self, views: dict[str, View], ended: bool) -> float:
+    def _answer(self, views: dict[str, PageView], ended: bool) -> float:
         """Read some more rows, update the views, and return the seconds to pause before the next call."""
         with self._drawing_lock:
             self._answering_on = get_ident()
@@ -244,7 +245,7 @@ class Chart(SinkWidget):
             reading.restart_pass()
         self._read(seconds)
 
-    def _read_a_step(self, reading: Reader | RemoteReader) -> float:
+    def _read_a_step(self, reading: ChartReader | RemoteReader) -> float:
         """Read one step of a repeated pass, and return a pause in proportion to the CPU time that it took."""
         began, cpu_before = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used_by_thread()
         is_drawn = self._read(0.0)
@@ -275,7 +276,7 @@ class Chart(SinkWidget):
         self._is_final = ended and is_complete
         return is_complete
 
-    def _update(self, name: str, view: View, state: dict[str, Any]) -> None:
+    def _update(self, name: str, view: PageView, state: dict[str, Any]) -> None:
         """Send a view what it lacks, if anything."""
         query, drawing, reading = view.query, self._drawing, self._reading
         # Only a drawing that leaves out points has more detail for a zoom.
@@ -306,7 +307,7 @@ class Chart(SinkWidget):
 
 def chart_of(node: Any, *, x: Any, y: Any, by: Any, kind: Any, bins: Any, options: dict[str, Any]) -> Chart:
     """Return the chart of a node. Raises: NotRunningError if it is not from a run; ValueError for a bad argument."""
-    origin: Origin | None = node._table_origin  # `run["name"]` sets it
+    origin: NodeOrigin | None = node._table_origin  # `run["name"]` sets it
     if origin is None:
         raise NotRunningError(node.name, "plot")
     try:

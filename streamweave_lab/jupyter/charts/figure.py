@@ -41,7 +41,7 @@ from bokeh.plotting import figure
 from streamweave_lab.jupyter.charts.canvas import COLOURS
 from streamweave_lab.showing import show
 from streamweave_lab.tables.charts.drawing import Drawing
-from streamweave_lab.tables.charts.plan import MisfitError, Plan
+from streamweave_lab.tables.charts.plan import ChartPlan, MisfitError
 from streamweave_lab.tables.charts.values import natural_order
 
 _LEGEND: dict[str, Any] = {
@@ -68,7 +68,7 @@ _HVPLOT_NAMES = {"xlabel": "x_axis_label", "ylabel": "y_axis_label", "xlim": "x_
 """Bokeh's names for options that users may know from the library hvPlot."""
 
 
-class Figure:
+class FigureUpdater:
     """Keeps a Bokeh figure in step with drawings, and leaves alone whatever its user has set."""
 
     def __init__(self, options: dict[str, Any], on_change: Callable[[], None]) -> None:
@@ -84,7 +84,7 @@ class Figure:
         self._hint = Title(text=_HINT, text_color="#c75b12")
         """Is seen only where Bokeh itself shows or saves the figure, which then has no points."""
         self.plot.add_layout(self._hint, "below")
-        self._plan: Plan | None = None
+        self._plan: ChartPlan | None = None
         self._renderers: dict[str, list[Any]] = {}
         """By the name of a series. The first renderer of each has its colour and its data source."""
         self._own_values: dict[tuple[str, str], Any] = {}
@@ -102,7 +102,7 @@ class Figure:
             with self._document.models.freeze():  # else Bokeh walks through all its models after each change
                 self._rebuild(plan, drawing)
 
-    def _rebuild(self, plan: Plan, drawing: Drawing) -> None:
+    def _rebuild(self, plan: ChartPlan, drawing: Drawing) -> None:
         """Make renderers for new series. A series keeps its renderers and colour unless the kind of chart changes."""
         kept = self._renderers if self._plan is not None and self._plan.kind == plan.kind else {}
         old = [renderer for each in self._renderers.values() for renderer in each]
@@ -144,7 +144,7 @@ class Figure:
             self.version += 1
             self._on_change()
 
-    def _new_renderers(self, plan: Plan, name: str, colour: str) -> list[Any]:
+    def _new_renderers(self, plan: ChartPlan, name: str, colour: str) -> list[Any]:
         source = ColumnDataSource({column: [] for column in ("x", "y", "width", "size", "label", "text")})
         look: dict[str, Any] = {"x": "x", "line_color": colour, "fill_color": colour}
         if plan.kind == "line":  # a point between two gaps has no line, so it gets a dot
@@ -157,7 +157,7 @@ class Figure:
             glyphs = [VBar(top="y", width="width", fill_alpha=0.4 if overlap else 0.8, **look)]
         return [GlyphRenderer(data_source=source, glyph=glyph, name=name) for glyph in glyphs]
 
-    def _set_legend(self, plan: Plan) -> None:
+    def _set_legend(self, plan: ChartPlan) -> None:
         names = sorted(self._renderers, key=natural_order) if plan.by else list(self._renderers)
         if not plan.by and len(names) == 1:  # the axis names it
             names = []
@@ -166,7 +166,7 @@ class Figure:
         rows = max(1, ((self.plot.height or 300) - _BESIDE_LEGEND) // _LEGEND_ROW)
         self._set_unless_user_did(self._legend, ncols=max(1, ceil(len(names) / rows)))
 
-    def _set_axes(self, plan: Plan, drawing: Drawing) -> None:
+    def _set_axes(self, plan: ChartPlan, drawing: Drawing) -> None:
         plot = self.plot  # `[:1]` below is the first axis or grid, if the user has not removed it
         for axis in plot.xaxis[:1]:
             # Without PlainText, Bokeh would read $$ as mathematics.
@@ -200,7 +200,7 @@ class Figure:
         return bool(current.properties_with_values(include_defaults=False).keys() - {"mantissas"})
 
 
-def _tooltips(plan: Plan, drawing: Drawing) -> list[tuple[str, str]]:
+def _tooltips(plan: ChartPlan, drawing: Drawing) -> list[tuple[str, str]]:
     """Return the lines of the hover tool. In Bokeh, `@` names a column of the data source, and `$name` the series."""
     has_several_y = len(plan.y) > 1
     lines = []
@@ -266,7 +266,7 @@ def _explain_bad_option(options: dict[str, Any], error: Exception) -> str:
     return f"Bokeh refuses an option: {error}"
 
 
-def _ticks(plan: Plan) -> tuple[Any, Any]:
+def _ticks(plan: ChartPlan) -> tuple[Any, Any]:
     """Return the ticker and the formatter of the x axis."""
     if plan.scale == "label":  # the browser finds the formatter by its name, and gives it each drawing's labels
         formatter = CustomJSTickFormatter(name="labels", args={"labels": []}, code='return labels[tick] ?? ""')

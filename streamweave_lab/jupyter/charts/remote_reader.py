@@ -25,7 +25,14 @@ from streamweave_lab.tables.charts.drawing import Drawing
 from streamweave_lab.tables.charts.plan import MisfitError, PlotArguments
 from streamweave_lab.tables.charts.thinning import Zoom
 from streamweave_lab.tables.charts.values import Floats
-from streamweave_lab.tables.remote.changes import LONGEST_READ, MOST_ZOOMS, Answer, Change, Request, Wanted
+from streamweave_lab.tables.remote.changes import (
+    LONGEST_READ,
+    MOST_ZOOMS,
+    ChartAnswer,
+    DrawingChange,
+    Request,
+    WantedDrawing,
+)
 
 _SHORTEST_READ = 0.02
 """The least seconds for which a request lets the server read. With less, a large node would take too many requests."""
@@ -45,7 +52,7 @@ class _Copy:
     """The id of each mark, by which the server removes it."""
     drawing: Drawing = field(default_factory=Drawing)
 
-    def with_change(self, change: Change) -> _Copy:
+    def with_change(self, change: DrawingChange) -> _Copy:
         """Return the copy after `change`.
 
         `change.since` is the version from which it differs. Without one, the change has the whole drawing.
@@ -124,7 +131,7 @@ class RemoteReader:
 
     def _poll(self, seconds: float) -> bool:
         """Send one request and apply its changes. Return whether the pass is complete."""
-        wanted = [Wanted(zoom, copy.version) for zoom, copy in self._copies.items()]
+        wanted = [WantedDrawing(zoom, copy.version) for zoom, copy in self._copies.items()]
         request = Request(
             reader=self._chart_id,
             chart=self._arguments,
@@ -133,7 +140,7 @@ class RemoteReader:
             anew=self._wants_new_pass,
         )
         # Unless it is `patient`, a request from an event loop's thread has a short time limit.
-        answer = convert(self._remote.ask("/chart", asdict(request), patient=seconds == inf), Answer)
+        answer = convert(self._remote.ask("/chart", asdict(request), patient=seconds == inf), ChartAnswer)
         self._wants_new_pass = False
         self.total = answer.total
         self.is_repeating = answer.is_repeating

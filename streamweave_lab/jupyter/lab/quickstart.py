@@ -27,7 +27,7 @@ _LINK = re.compile(r"(?<=\]\()[\w./-]+\.(?:md|ipynb)")
 
 
 @dataclass(frozen=True)
-class Copy:
+class NotebookCopy:
     """The user's copy of the notebook."""
 
     path: Path
@@ -50,7 +50,7 @@ def find(package: Path | None = None) -> Path:
     return found
 
 
-def place(original: Path, folder: Path, *, fresh: bool = False) -> Copy:
+def place(original: Path, folder: Path, *, fresh: bool = False) -> NotebookCopy:
     """Copy the notebook without its outputs into `folder`. An existing copy is only replaced if `fresh`.
 
     Its links lead into the folder `COURSE`. Raises: OSError if it cannot be written.
@@ -60,10 +60,10 @@ def place(original: Path, folder: Path, *, fresh: bool = False) -> Copy:
     if wanted != read(original):  # it has links, so their targets are needed
         copy_all(original.parents[2], folder / COURSE)  # from the folder that has `notebooks` and `docs`
     if target.exists() and not fresh:
-        return Copy(target, changed=_cells_in_file(target) != _cells(wanted))
+        return NotebookCopy(target, changed=_cells_in_file(target) != _cells(wanted))
     folder.mkdir(parents=True, exist_ok=True)
     write(wanted, target)
-    return Copy(target, changed=False)
+    return NotebookCopy(target, changed=False)
 
 
 def linked_to_course(original: Path) -> dict[str, Any]:

@@ -15,7 +15,7 @@ class _Total(NamedTuple):
     items: int
 
 
-class Rate:
+class RunRate:
     """The rate of one run: over the last 10 s, or over the last minute if it is below one item a second."""
 
     def __init__(self) -> None:

@@ -19,7 +19,7 @@ from streamweave_lab.engine.registry import runs
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.client.attached import attached
 from streamweave_lab.jupyter.incidents import texts_of, title_of, tone_of
-from streamweave_lab.jupyter.lab.rate import Rate
+from streamweave_lab.jupyter.lab.rate import RunRate
 from streamweave_lab.jupyter.messages import Plain
 from streamweave_lab.showing import duration, how_many, show_error, show_text, some_of
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
@@ -43,7 +43,7 @@ _BUTTONS: dict[str, tuple[Button, ...]] = {  # by the state of the run
 }
 
 
-class Incident(TypedDict):
+class PanelIncident(TypedDict):
     """An open incident, as the panel shows it."""
 
     id: str
@@ -61,7 +61,7 @@ class DrainWarning(TypedDict):
     enough: float
 
 
-class Row(TypedDict):
+class PanelRow(TypedDict):
     """What the side panel shows of a run."""
 
     key: str
@@ -75,7 +75,7 @@ class Row(TypedDict):
     facts: str
     started: float | None
     figures: list[Plain[Figure]]
-    findings: list[Incident]
+    findings: list[PanelIncident]
     """Extensions of earlier releases know the incidents by this name."""
     note: str
     verbs: list[Button]
@@ -83,7 +83,7 @@ class Row(TypedDict):
 
 
 @dataclass
-class _Entry:
+class _PanelState:
     """The panel's own state for one run."""
 
     key: str = field(default_factory=lambda: token_hex(8))
@@ -91,13 +91,13 @@ class _Entry:
     note: str = ""
     """The outcome of the last press of a button, as the row shows it."""
     dismissed: bool = False
-    rate: Rate = field(default_factory=Rate)
+    rate: RunRate = field(default_factory=RunRate)
 
 
-_ENTRIES: WeakKeyDictionary[object, _Entry] = WeakKeyDictionary()
+_ENTRIES: WeakKeyDictionary[object, _PanelState] = WeakKeyDictionary()
 
 
-def rows() -> list[Row]:
+def rows() -> list[PanelRow]:
     """Return what the side panel shows of each run: in this kernel, on workers and in attached processes."""
     known = [(run, entry, run.status()) for run, entry in _entries().items()]
     by_start = sorted(known, key=lambda each: each[2].started_at or 0.0)
@@ -145,14 +145,14 @@ def dismiss(key: str) -> None:
     _entry(run).dismissed = True
 
 
-def _entries() -> dict[Run, _Entry]:
+def _entries() -> dict[Run, _PanelState]:
     known: list[Run] = [*runs().values(), *attached().values()]
     return {run: _entry(run) for run in known}
 
 
-def _entry(run: Run) -> _Entry:
+def _entry(run: Run) -> _PanelState:
     """Return the entry of a run. Its key is the run's `record`, the summary that stands in for a freed run."""
-    return _ENTRIES.setdefault(run.record if isinstance(run, BaseRun) else run, _Entry())
+    return _ENTRIES.setdefault(run.record if isinstance(run, BaseRun) else run, _PanelState())
 
 
 def _series(run: Run) -> str:
@@ -162,7 +162,7 @@ def _series(run: Run) -> str:
     return url if url and not url.startswith("cluster:") else run.name
 
 
-def _row(run: Run, entry: _Entry, status: Status) -> Row:
+def _row(run: Run, entry: _PanelState, status: Status) -> PanelRow:
     word, tone, why = _state(status)
     items = sum(node.items_out.get("out", 0) for node in status.nodes if node.role == "source")
     facts = [f"{how_many(items, 'item')} read", f"up {duration(status.uptime)}", _place(run, status)]
@@ -187,13 +187,13 @@ def _row(run: Run, entry: _Entry, status: Status) -> Row:
     }
 
 
-def _figures(status: Status, rate: Rate, items: int) -> list[Figure]:
+def _figures(status: Status, rate: RunRate, items: int) -> list[Figure]:
     """Return the rate and, if the run has one, the data age."""
     ages = [each._replace(name="Data age") for each in overview(status) if each.name == "data age"]
     return [Figure("Throughput", rate.text_after(status.uptime, items), "items that the sources read"), *ages]
 
 
-def _incident(incident: IncidentStatus) -> Incident:
+def _incident(incident: IncidentStatus) -> PanelIncident:
     """Return an incident. A page notifies of each id once, as soon as it is not quiet."""
     word = "" if incident.is_alarming else f" ({tone_of(incident)})"
     text = "\n\n".join(texts_of(replace(incident, effects=())))  # the panel is narrow, so it only names them

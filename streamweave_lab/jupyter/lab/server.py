@@ -31,7 +31,7 @@ _LIST_SECONDS = 3.0
 _REQUEST_SECONDS = 30.0
 
 
-class _Handler(APIHandler):
+class _LabHandler(APIHandler):
     auth_resource = "kernels"
     _track_activity = False  # an open page must not keep an idle server from being shut down
 
@@ -50,7 +50,7 @@ class _Handler(APIHandler):
             return {"refused": f"The kernel has not answered within {seconds:g} s."}
 
 
-class _Runs(_Handler):
+class _RunsHandler(_LabHandler):
     @authenticated
     @authorized
     async def get(self) -> None:
@@ -60,7 +60,7 @@ class _Runs(_Handler):
         self.finish({"kernels": [{"id": each, **answer} for each, answer in zip(ids, answers, strict=True) if answer]})
 
 
-class _Kernel(_Handler):
+class _KernelHandler(_LabHandler):
     @authenticated
     @authorized(action="execute")  # type: ignore[untyped-decorator]  # jupyter_server has not annotated it
     async def post(self, kernel_id: str) -> None:
@@ -72,7 +72,7 @@ class _Kernel(_Handler):
         self.finish({"refused": "The kernel of this run has ended."} if answer is None else answer)
 
 
-class _Picture(_Handler):
+class _Picture(_LabHandler):
     auth_resource = "contents"
 
     @authenticated
@@ -82,7 +82,7 @@ class _Picture(_Handler):
         self.finish({"picture": (await asyncio.to_thread(pictures, self.folder, [model])).get(model)})
 
 
-class _Quickstart(_Handler):
+class _Quickstart(_LabHandler):
     auth_resource = "contents"
 
     @authenticated
@@ -135,6 +135,11 @@ def _load_jupyter_server_extension(server: Any) -> None:
             add_pictures(folder, model["content"])
 
     server.contents_manager.register_pre_save_hook(add_streamweave_pictures)
-    routes = {"runs": _Runs, r"kernels/([\w-]+)": _Kernel, f"pictures/({MODEL})": _Picture, "quickstart": _Quickstart}
+    routes = {
+        "runs": _RunsHandler,
+        r"kernels/([\w-]+)": _KernelHandler,
+        f"pictures/({MODEL})": _Picture,
+        "quickstart": _Quickstart,
+    }
     base = url_path_join(server.base_url, "streamweave")
     server.web_app.add_handlers(".*$", [(f"{base}/{path}", kind, {"folder": folder}) for path, kind in routes.items()])

@@ -12,7 +12,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.jupyter.panels.advice_board import Board, Row
+from streamweave_lab.jupyter.panels.advice_board import Board, OfferRow
 from streamweave_lab.jupyter.panels.changing import LONGEST_REASON, PageChanges
 from streamweave_lab.status.advice.offer import is_in_force
 
@@ -107,7 +107,7 @@ class Adviser:
             self._timer = asyncio.get_running_loop().call_later(_LOOK_SECONDS, self._measure)
             self._look(self._run)
 
-    async def _apply(self, run: Run, row: Row, shown: object, status: Status) -> dict[str, Any]:
+    async def _apply(self, run: Run, row: OfferRow, shown: object, status: Status) -> dict[str, Any]:
         """Make the change that the page has shown, unless that has been done already."""
         if not self._board.take(row, shown, status):
             return _DONE
@@ -127,14 +127,14 @@ class Adviser:
         self._measure()
         return _DONE
 
-    def _note_verified(self, row: Row, tuning: asyncio.Future[Reloaded]) -> None:
+    def _note_verified(self, row: OfferRow, tuning: asyncio.Future[Reloaded]) -> None:
         """Show it if `verify` has taken a change back. If the report got lost, the Status still shows the values."""
         self._verifying.discard(tuning)
         if not tuning.cancelled() and tuning.exception() is None and tuning.result().rolled_back:
             self._board.note_rollback(row, tuning.result().refused)
             self._publish()
 
-    async def _undo(self, run: Run, row: Row, status: Status) -> dict[str, Any]:
+    async def _undo(self, run: Run, row: OfferRow, status: Status) -> dict[str, Any]:
         """Take back the change of a row, and no other."""
         if row.is_undone or row.number in self._undoing:
             return _DONE
@@ -153,7 +153,7 @@ class Adviser:
         return _DONE
 
 
-async def _version_made(run: Run, row: Row, tuning: asyncio.Future[Reloaded], before: Status) -> int:
+async def _version_made(run: Run, row: OfferRow, tuning: asyncio.Future[Reloaded], before: Status) -> int:
     """Return the version of a change as soon as it is in force, which is before `verify` ends and the report comes.
 
     Raises: ValueError if it was refused.
@@ -169,7 +169,7 @@ async def _version_made(run: Run, row: Row, tuning: asyncio.Future[Reloaded], be
     return report.version - 1 if report.rolled_back else report.version
 
 
-def _reason(what: str, row: Row) -> str:
+def _reason(what: str, row: OfferRow) -> str:
     """Return why a change is made, for the history."""
     return f"{what}: {row.advice.diagnosis}"[:LONGEST_REASON]
 

@@ -13,7 +13,7 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 from streamweave_lab.config.tuning import DEFAULT, section_among
-from streamweave_lab.status.advice import Advice, Effect, Trial, advice_in
+from streamweave_lab.status.advice import Advice, AdviceTrial, Effect, advice_in
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.lateness.answer import number_text
 
@@ -43,7 +43,7 @@ _STAGES: dict[str, tuple[AdviceStage, str]] = {
 
 
 @dataclass
-class Row:
+class OfferRow:
     """An offer, and what has come of it."""
 
     number: int
@@ -54,7 +54,7 @@ class Row:
     """When the run last gave this advice."""
     variants: deque[Advice] = field(default_factory=lambda: deque(maxlen=_VARIANTS_KEPT))
     """The earlier forms of the offer."""
-    trial: Trial | None = None
+    trial: AdviceTrial | None = None
     """None while it is an offer."""
     version: int | None = None
     """The version of the configuration that has made the change; None until it is in force."""
@@ -94,7 +94,7 @@ class Board:
     """The offers and trials of one run, oldest first."""
 
     def __init__(self) -> None:
-        self._rows: list[Row] = []
+        self._rows: list[OfferRow] = []
         self._numbers = count(1)
         self._started_at: float | None = None
         self._has_ended = False
@@ -123,7 +123,7 @@ class Board:
         before = _values_in(status, advice.tuning)
         offer = next((row for row in same if row.trial is None), None)
         if offer is None:
-            self._rows.append(Row(next(self._numbers), advice, before, now))
+            self._rows.append(OfferRow(next(self._numbers), advice, before, now))
             self._rows = [row for row in self._rows if not (row in same and row.is_undone and not row.has_failed)]
             return
         if _names(advice.tuning) != _names(offer.advice.tuning):
@@ -132,11 +132,11 @@ class Board:
             offer.variants.append(offer.advice)
         offer.advice, offer.before, offer.advised_at = advice, before, now
 
-    def row(self, number: object) -> Row | None:
+    def row(self, number: object) -> OfferRow | None:
         """Return the row that a page means; None if it is gone."""
         return next((row for row in self._rows if row.number == number), None)
 
-    def take(self, row: Row, shown: object, status: Status) -> bool:
+    def take(self, row: OfferRow, shown: object, status: Status) -> bool:
         """Begin the trial of the tuning that a page has `shown`. Return False if that has been done already.
 
         Raises: ValueError if it was not offered.
@@ -148,11 +148,11 @@ class Board:
         advice = next((each for each in (row.advice, *reversed(row.variants)) if each.tuning == shown), None)
         if advice is None:
             raise ValueError(f"the advice has changed meanwhile, to: {row.advice.label}")
-        row.advice, row.trial = advice, Trial(advice, status)
+        row.advice, row.trial = advice, AdviceTrial(advice, status)
         row.undoing = _undoing(row.before, status)
         return True
 
-    def note_outcome(self, row: Row, version: int | None, now: float) -> None:
+    def note_outcome(self, row: OfferRow, version: int | None, now: float) -> None:
         """Note the version that has made the change of a row. With None it was refused, and is an offer again."""
         if version is None or row.trial is None:
             row.trial, row.advised_at = None, now
@@ -160,7 +160,7 @@ class Board:
             row.version, row.effect = version, row.trial.effect
             row.values = {node: dict(arguments) for node, arguments in row.advice.tuning.items()}
 
-    def note_rollback(self, row: Row, reasons: Sequence[str]) -> None:
+    def note_rollback(self, row: OfferRow, reasons: Sequence[str]) -> None:
         """Note that `verify` has taken the change of a row back."""
         if row.trial is not None:
             row.effect, row.values, row.is_taken_back = row.trial.note_rollback(reasons), row.before, True
@@ -169,7 +169,7 @@ class Board:
         """Return the rows for the pages, ready for JSON."""
         return [_message(row) for index, row in enumerate(self._rows) if self._is_shown(row, self._rows[index + 1 :])]
 
-    def _is_shown(self, row: Row, later: list[Row]) -> bool:
+    def _is_shown(self, row: OfferRow, later: list[OfferRow]) -> bool:
         if row.is_dismissed:
             return False
         if self._has_ended:
@@ -178,7 +178,7 @@ class Board:
         return row.version is None or not any(each.is_in_force and each.before == row.advice.tuning for each in later)
 
 
-def _follow_trial(row: Row, status: Status) -> None:
+def _follow_trial(row: OfferRow, status: Status) -> None:
     if row.trial is None or row.version is None or row.is_undone:
         return
     if status.config is None or status.config.version < row.version:  # a Status from afar may be a second old
@@ -187,12 +187,12 @@ def _follow_trial(row: Row, status: Status) -> None:
     row.effect = row.trial.observe(status)
 
 
-def _stands(offer: Row, status: Status) -> bool:
+def _stands(offer: OfferRow, status: Status) -> bool:
     """Return whether the arguments of an offer still have the values from which it was worked out."""
     return _values_in(status, offer.advice.tuning) == offer.before
 
 
-def _speaks_against(row: Row, advice: Advice) -> bool:
+def _speaks_against(row: OfferRow, advice: Advice) -> bool:
     """Return whether the trial in `row` is a reason not to offer `advice` now."""
     if row.advice.key != advice.key:
         return False
@@ -223,7 +223,7 @@ def _names(tuning: Tuning) -> dict[str, set[str]]:
     return {node: set(arguments) for node, arguments in tuning.items()}
 
 
-def _message(row: Row) -> AdviceRow:
+def _message(row: OfferRow) -> AdviceRow:
     advice = row.advice
     common: AdviceRow = {
         "row": row.number,
@@ -244,7 +244,7 @@ def _message(row: Row) -> AdviceRow:
     return {**common, **_outcome(row), "change": change, "code": advice.code, "file": advice.file}
 
 
-def _outcome(row: Row) -> AdviceOutcome:
+def _outcome(row: OfferRow) -> AdviceOutcome:
     """Return the stage of a trial, with a word for it, and what else is known."""
     effect = row.effect
     if row.version is None or effect is None:

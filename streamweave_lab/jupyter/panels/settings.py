@@ -33,7 +33,7 @@ _MAX_VERIFY_SECONDS = 600
 """The same limit as over HTTP."""
 
 
-class Settings:
+class SettingsPanel:
     """Answers the requests of the tab Settings. It does nothing until a page has opened that tab."""
 
     verbs = frozenset({"settings", "settings-preview", "settings-apply", "settings-restore"})

@@ -33,7 +33,7 @@ _REMOTE_SECONDS = 10.0
 
 
 @dataclass(frozen=True)
-class Reading:
+class SettingsReading:
     """A run and its settings at one moment. Secrets are masked."""
 
     status: Status
@@ -67,15 +67,15 @@ class SettingsReader:
             if self.is_own:
                 self._config, self._versions = run.config, run.history.versions
 
-    def read(self) -> Reading:
+    def read(self) -> SettingsReading:
         """Return the run as it is now. This waits up to 10 s for another process; the note says if that failed."""
         self.remember()
         status = self._status
         form, note = self._form_of_config(status)
         sources = {} if status.config is None else status.config.sources
-        return Reading(status, with_tuning(form, status.tunable, sources), self._versions, note)
+        return SettingsReading(status, with_tuning(form, status.tunable, sources), self._versions, note)
 
-    def read_for_report(self) -> Reading:
+    def read_for_report(self) -> SettingsReading:
         """Return the same as `read`, with all incidents and edits if the run can tell them. Each may take 10 s."""
         reading, run = self.read(), self.run()
         is_stale = reading.status.stale_seconds is not None

@@ -74,7 +74,7 @@ def _timeline(archive: Archive) -> Result:
     return {"timeline": timeline_message(archive.timeline().result())}, []
 
 
-def timeline_message(timeline: Timeline) -> messages.Timeline:
+def timeline_message(timeline: Timeline) -> messages.TimelineAnswer:
     """Return a timeline for a page. Its numbers have only the digits that can be seen."""
     return {
         "points": {

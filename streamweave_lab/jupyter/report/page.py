@@ -1,8 +1,8 @@
 """Write the report of a run: one HTML file that needs neither a network nor this package.
 
-`run.report()` calls `write_report`, and the console's button Report calls `report_of`. The texts come from a `Reading`:
-the run's Status with its settings. The charts over time and the earlier runs come from the `Feed` of the run's console,
-which keeps *frames*, snapshots of all counters. A run that no console has shown has none.
+`run.report()` calls `write_report`, and the console's button Report calls `report_of`. The texts come from a
+`SettingsReading`: the run's Status with its settings. The charts over time and the earlier runs come from the `Feed` of
+the run's console, which keeps *frames*, snapshots of all counters. A run that no console has shown has none.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
 from streamweave_lab.jupyter.earlier_runs import KeptRun
 from streamweave_lab.jupyter.feed import Feed
-from streamweave_lab.jupyter.panels.settings_reader import Reading, reader_of
+from streamweave_lab.jupyter.panels.settings_reader import SettingsReading, reader_of
 from streamweave_lab.jupyter.report import sections, signals
 from streamweave_lab.jupyter.report.markup import Html, note, tag
 from streamweave_lab.status.document import EventStatus, Status
@@ -43,7 +43,7 @@ def write_report(run: Run, path: str | os.PathLike[str]) -> Path:
     return file
 
 
-def report_of(reading: Reading, feed: Feed | None = None) -> bytes:
+def report_of(reading: SettingsReading, feed: Feed | None = None) -> bytes:
     """Return a report as HTML in UTF-8. With a `feed`, it also has charts over time, and the runs before."""
     status, feed = reading.status, feed or Feed()
     detailed = feed.finer() if feed.finer else feed

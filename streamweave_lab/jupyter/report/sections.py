@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from streamweave_lab.config.history import Version
     from streamweave_lab.jupyter.earlier_runs import KeptRun
     from streamweave_lab.jupyter.messages import ShownEnd
-    from streamweave_lab.jupyter.panels.settings_reader import Reading
+    from streamweave_lab.jupyter.panels.settings_reader import SettingsReading
     from streamweave_lab.status.document import EventStatus, NodeStatus, Status
     from streamweave_lab.status.incidents.incident import IncidentStatus
 
@@ -300,7 +300,7 @@ def _port_counts(items: dict[str, int]) -> str | int:
     return "\n".join(f"{port} {count:,}" for port, count in used.items())
 
 
-def settings(reading: Reading) -> Iterator[Html]:
+def settings(reading: SettingsReading) -> Iterator[Html]:
     """Yield the settings in force and the tuned arguments of nodes, and who has changed them, when and why."""
     if (config := reading.status.config) is None:
         yield note("The run was started without a configuration.")

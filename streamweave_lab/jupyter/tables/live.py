@@ -4,7 +4,7 @@ A *view* is one place in a browser page that shows the widget. While it is visib
 with its query (such as a sort order or a zoom). A background thread reads the node and answers all visible views, again
 and again. The thread ends when no view is visible, or when the run has ended and each view has its final answer.
 
-The node's `Origin` has a weak reference to its run (`origin.run()`), and the rules for hiding private data. A
+The node's `NodeOrigin` has a weak reference to its run (`origin.run()`), and the rules for hiding private data. A
 *successor* is a later run that resumes from the state of this one; the widget then switches to its node.
 """
 
@@ -24,7 +24,7 @@ from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.display import keep_picture
 from streamweave_lab.jupyter.following import on_successor
 from streamweave_lab.jupyter.lab.kernel import add_widget
-from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, Origin, Tabular
+from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, NodeOrigin, Tabular
 from streamweave_lab.platforms.background import Pauses, Wakeup, keep_working
 from streamweave_lab.platforms.hosts import in_kernel
 
@@ -39,7 +39,7 @@ LONG_PAUSE_SECONDS = 5.0
 
 
 @dataclass
-class View:
+class PageView:
     """One place in a page where the widget can be seen, and what was last sent there."""
 
     query: Any
@@ -54,7 +54,7 @@ class SinkWidget(BaseWidget):
     A subclass sets its own attributes first, because `__init__` may start the thread.
     """
 
-    def __init__(self, node: Any, origin: Origin, *, finished: bool, **traits: Any) -> None:
+    def __init__(self, node: Any, origin: NodeOrigin, *, finished: bool, **traits: Any) -> None:
         """`finished` says that the run has ended and the subclass has already read its last rows."""
         self._name = node.name
         self._origin = origin
@@ -65,7 +65,7 @@ class SinkWidget(BaseWidget):
         as long as its kernel."""
         self._successor: Any = None
         """The run to switch to, until the thread does that."""
-        self._views: dict[str, View] = {}
+        self._views: dict[str, PageView] = {}
         self._lock = Lock()
         """Protects `_views`, `_successor` and `_answering`."""
         self._woken = Wakeup()
@@ -95,7 +95,7 @@ class SinkWidget(BaseWidget):
         """Return the query in the message of a view, or None if it cannot be read."""
         raise NotImplementedError
 
-    def _answer(self, views: dict[str, View], ended: bool) -> float:
+    def _answer(self, views: dict[str, PageView], ended: bool) -> float:
         """Send the views what is new to them, and return the seconds to pause.
 
         If `ended`, set `_keep_alive` to None when the last rows are read.
@@ -143,7 +143,7 @@ class SinkWidget(BaseWidget):
             self.send({"view": name, "problem": "The kernel cannot read this request; reload the page."})
         else:
             with self._lock:
-                view = self._views.setdefault(name, View(None, until))
+                view = self._views.setdefault(name, PageView(None, until))
                 is_new = view.query != query
                 view.query, view.until = query, until
             if is_new:

@@ -2,7 +2,7 @@
 
 `table_of` checks the arguments and chooses between the two. The other functions write the HTML without scripts that is
 saved in a cell's output. A `Page` is the rows that are shown at one time, already formatted, and a `Query` says which.
-A node's `Origin` ties it to its run, which may be in another process (`origin.remote`). A `Collect` is a
+A node's `NodeOrigin` ties it to its run, which may be in another process (`origin.remote`). A `Collect` is a
 sink that keeps all its items in a list.
 """
 
@@ -14,9 +14,9 @@ from typing import Any
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.extras import if_installed, needing
 from streamweave_lab.graph.facts import facts_of
-from streamweave_lab.operators.values.tabular import Origin
+from streamweave_lab.operators.values.tabular import NodeOrigin
 from streamweave_lab.showing import how_many, show
-from streamweave_lab.tables.rows import MOST_ROWS, Page, Query, Row, misfit, read_page
+from streamweave_lab.tables.rows import MOST_ROWS, Page, Query, TableRow, misfit, read_page
 
 # Inline styles, because a page that does not trust a notebook removes all others.
 BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"
@@ -25,7 +25,7 @@ _BAR = "height:12px;background-color:#8a94a0"
 _TROUBLE_COLOURS = {"failure": "#d32f2f", "losses": "#f57c00"}
 
 
-class Table:
+class NodeTable:
     """What a node holds, for a notebook to show. `run["name"].table()` returns it.
 
     It is a widget, so it can go into an `HBox`. Without the extra `console` it is plain HTML.
@@ -36,8 +36,8 @@ class Table:
         raise NotImplementedError
 
 
-class _PlainTable(Table):
-    def __init__(self, node: Any, origin: Origin, query: Query) -> None:
+class _PlainTable(NodeTable):
+    def __init__(self, node: Any, origin: NodeOrigin, query: Query) -> None:
         self._node, self._origin, self._query = node, origin, query
 
     def __repr__(self) -> str:
@@ -49,7 +49,7 @@ class _PlainTable(Table):
         return {"text/plain": repr(self), "text/html": trouble + html}, {}
 
 
-def last_page(node: Any, origin: Origin, query: Query) -> Page | None:
+def last_page(node: Any, origin: NodeOrigin, query: Query) -> Page | None:
     """Return the rows of a node whose run has ended, and None while the run goes on."""
     if not origin.ended:
         return None
@@ -58,9 +58,9 @@ def last_page(node: Any, origin: Origin, query: Query) -> Page | None:
     return read_page(node if run is None else run[node.name], origin, query)
 
 
-def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None, rows: int) -> Table:
+def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None, rows: int) -> NodeTable:
     """Return the table of a node. Raises: NotRunningError if it is not from a run; ValueError for a bad argument."""
-    origin: Origin | None = node._table_origin
+    origin: NodeOrigin | None = node._table_origin
     if origin is None:
         raise NotRunningError(node.name, "table")
     for option, name in (("sort", sort), ("bars", bars)):
@@ -87,7 +87,7 @@ def captioned_html(name: str, text: str, more: str = "") -> str:
     return f'<div style="{BOX}"><strong>{escape(name)}</strong> {escape(text)}{more}</div>'
 
 
-def trouble_html(origin: Origin) -> str:
+def trouble_html(origin: NodeOrigin) -> str:
     """Return a line for the failure of the run and one for the items that it has lost, or nothing if all is well."""
     return "".join(
         f'<div style="{BOX};padding:2px 8px;border-left:3px solid {_TROUBLE_COLOURS[kind]}">{escape(text)}</div>'
@@ -110,12 +110,12 @@ def static_table(name: str, page: Page | None, query: Query) -> str:
     if not shown:
         return captioned_html(name, caption)
     names = [column["name"] for column in page["columns"]]
-    head = _html_row("th", Row(id="", place=0, cells=names, exact=[], bar=None), page, query)
+    head = _html_row("th", TableRow(id="", place=0, cells=names, exact=[], bar=None), page, query)
     body = "".join(_html_row("td", row, page, query) for row in page["rows"])
     return captioned_html(name, caption, f'<table style="{_TABLE}"><thead>{head}</thead><tbody>{body}</tbody></table>')
 
 
-def _html_row(tag: str, row: Row, page: Page, query: Query) -> str:
+def _html_row(tag: str, row: TableRow, page: Page, query: Query) -> str:
     """Return a row as HTML. Its first cell is the row number, or "#" for the headings, whose `place` is 0."""
     cells = [f"<{tag}>{row['place'] or '#'}</{tag}>"]
     for column, text in zip(page["columns"], row["cells"], strict=True):

@@ -25,9 +25,9 @@ import traitlets
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import UnreachableError
 from streamweave_lab.jupyter import assets
-from streamweave_lab.jupyter.tables.live import LONG_PAUSE_SECONDS, PAUSE_PER_READ_SECOND, SinkWidget, View
-from streamweave_lab.jupyter.tables.table import Table, last_page, static_table, trouble_html
-from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, Origin
+from streamweave_lab.jupyter.tables.live import LONG_PAUSE_SECONDS, PAUSE_PER_READ_SECOND, PageView, SinkWidget
+from streamweave_lab.jupyter.tables.table import NodeTable, last_page, static_table, trouble_html
+from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, NodeOrigin
 from streamweave_lab.tables.rows import Query, read_page
 
 _MIN_PAUSE_SECONDS = 1.0
@@ -39,7 +39,7 @@ _WIDGETS: WeakKeyDictionary[Any, dict[tuple[str, Query], TableWidget]] = WeakKey
 """The widgets of each active run, by node and query. A cell that runs again gets the same one."""
 
 
-class TableWidget(SinkWidget, Table):
+class TableWidget(SinkWidget, NodeTable):
     """Sends each visible view the rows that it has asked for, whenever they change."""
 
     _esm = assets.module("sink")
@@ -50,7 +50,7 @@ class TableWidget(SinkWidget, Table):
     last = traitlets.Dict().tag(sync=True)
     """The final answer to that first query; empty until the run has ended."""
 
-    def __init__(self, node: Any, origin: Origin, query: Query) -> None:
+    def __init__(self, node: Any, origin: NodeOrigin, query: Query) -> None:
         self._query = query
         self._text = f"<table of {node!r}>"
         self._orphan = node if origin.run() is None else None
@@ -96,7 +96,7 @@ class TableWidget(SinkWidget, Table):
                 return replace(self._query, sort=sort, bars=bars, start=max(start, 0), descending=bool(down))
         return None
 
-    def _answer(self, views: dict[str, View], ended: bool) -> float:
+    def _answer(self, views: dict[str, PageView], ended: bool) -> float:
         """Send each view its rows if they have changed, and return the seconds to pause."""
         began, queries = SYSTEM_CLOCK.now(), {name: view.query for name, view in views.items()}
         answers = {query: self._read(query, ended) for query in set(queries.values())}
@@ -136,7 +136,7 @@ class TableWidget(SinkWidget, Table):
         return bool(self.last) and self._origin.copied and self._origin.run() is None and not self._orphan
 
 
-def widget_for(node: Any, origin: Origin, query: Query) -> TableWidget:
+def widget_for(node: Any, origin: NodeOrigin, query: Query) -> TableWidget:
     """Return the widget of a table: while the run is active, the same one for the same query, unless it was closed."""
     run = origin.run()
     widgets = {} if run is None or origin.ended else _WIDGETS.setdefault(run, {})

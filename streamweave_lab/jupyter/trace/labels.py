@@ -1,6 +1,6 @@
 """The texts of a trace's steps, and the short labels of its marks.
 
-A label is cut from the text that the Recording allows, and never made from the item, so it obeys `redact` too.
+A label is cut from the text that the TraceRecording allows, and never made from the item, so it obeys `redact` too.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ import re
 from operator import is_
 from typing import Any
 
-from streamweave_lab.engine.tracing.steps import Recording, Span
+from streamweave_lab.engine.tracing.steps import TraceRecording, WindowSpan
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.showing import cut_to, instant
 
@@ -28,7 +28,7 @@ _PARTS = re.compile(
 _DAY_AND_UNIT = re.compile(r"^\d{4}-\S+ |(:00)? UTC$| s$")
 
 
-def label_of(text: str, span: Span | None = None) -> str:
+def label_of(text: str, span: WindowSpan | None = None) -> str:
     """Return only the values in the text of an item, after the bounds of a window if one is given."""
     label = " ".join(_PARTS.sub(_kept, text).split()).rstrip(",") or text
     label = cut_to(label, _LONGEST)
@@ -44,7 +44,7 @@ def _kept(part: re.Match[str]) -> str:
     return " + " if part.lastgroup == "between_rows" else part["text"] or ""
 
 
-def texts_of_steps(recording: Recording) -> list[str]:
+def texts_of_steps(recording: TraceRecording) -> list[str]:
     """Return the text of each step. Writing one is slow, so a row that a node has only passed on keeps its text."""
     texts: list[str] = []
     may_keep = recording.texts.redact is show_item  # else the text depends on the port

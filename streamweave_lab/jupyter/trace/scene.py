@@ -3,7 +3,7 @@
 x is the *tick*: n for all that the arrival of item n has caused, and one more for what the end of the input has. y is
 the event time in seconds. Marks without one lie in *lanes* below the others, one for each source and sink.
 
-All texts about items are those of the Recording, so they obey `redact`. The browser gets tuples as lists, which
+All texts about items are those of the TraceRecording, so they obey `redact`. The browser gets tuples as lists, which
 `frontend/src/trace/scene.ts` reads in the same order.
 """
 
@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.engine.tracing.answers import sending_text
 from streamweave_lab.engine.tracing.lateness import closing_move, move_to, too_late_for
-from streamweave_lab.engine.tracing.steps import End, Move, Recording, Span, Step
+from streamweave_lab.engine.tracing.steps import Move, StepEnd, TraceRecording, TraceStep, WindowSpan
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.jupyter.charts.canvas import GREY
 from streamweave_lab.jupyter.trace.labels import label_of, texts_of_steps
@@ -31,7 +31,7 @@ _OF_SOURCES, _OVERLAPPING = (_BLUE, _PURPLE, _CYAN), (_PURPLE, _YELLOW, _CYAN, _
 _CIRCLE, _DIAMOND = "M-4.5 0a4.5 4.5 0 1 0 9 0a4.5 4.5 0 1 0-9 0", "M0-7 5 0 0 7-5 0z"
 
 
-class Look(NamedTuple):
+class LegendMark(NamedTuple):
     """A kind of mark, as the legend has it."""
 
     name: str
@@ -45,13 +45,13 @@ class Look(NamedTuple):
 
 _SOURCE_SHAPES = (("circle", _CIRCLE), ("square", "M-4-4h8v8h-8z"), ("hex", "M-5 0l2.5-4.3h5L5 0 2.5 4.3h-5z"))
 _LOOKS = {
-    "refused": Look("refused", _RED, "square_x", "M-5-5H5V5H-5zL5 5M5-5-5 5", is_filled=False),
-    "late": Look("late", _RED, "triangle", "M0-7 6 4H-6z"),
-    "partly late": Look("partly late", _ORANGE, "inverted_triangle", "M0 7 6-4H-6z"),
-    "dropped": Look("left out", GREY, "x", "M-4-4 4 4M4-4-4 4", is_filled=False),
-    "unused": Look("in no result", GREY, "circle", _CIRCLE, is_filled=False),
-    "result": Look("result", _GREEN, "diamond", _DIAMOND),
-    "cut": Look("result closed by the cut", _GREEN, "diamond", _DIAMOND, is_filled=False),
+    "refused": LegendMark("refused", _RED, "square_x", "M-5-5H5V5H-5zL5 5M5-5-5 5", is_filled=False),
+    "late": LegendMark("late", _RED, "triangle", "M0-7 6 4H-6z"),
+    "partly late": LegendMark("partly late", _ORANGE, "inverted_triangle", "M0 7 6-4H-6z"),
+    "dropped": LegendMark("left out", GREY, "x", "M-4-4 4 4M4-4-4 4", is_filled=False),
+    "unused": LegendMark("in no result", GREY, "circle", _CIRCLE, is_filled=False),
+    "result": LegendMark("result", _GREEN, "diamond", _DIAMOND),
+    "cut": LegendMark("result closed by the cut", _GREEN, "diamond", _DIAMOND, is_filled=False),
 }
 _FATES = ("refused", "late", "partly late", "sink", "dropped", "unused", "unfinished")
 """An item with several ends is marked by the first of these."""
@@ -96,7 +96,7 @@ class Band:
 class Scene:
     """The picture of one trace. The browser gets all public attributes."""
 
-    def __init__(self, recording: Recording, summary: str) -> None:
+    def __init__(self, recording: TraceRecording, summary: str) -> None:
         self._recording = recording
         self.heading = summary.partition("\n")[0]
         self.has_failed = recording.failure is not None
@@ -138,19 +138,19 @@ class Scene:
         is_after_all_items = move.kind in _ENDINGS and move.arrival == self.last - 1
         return self.last if is_after_all_items else move.arrival
 
-    def _tick_of_end(self, end: End) -> int:
+    def _tick_of_end(self, end: StepEnd) -> int:
         if end.kind in ("unused", "unfinished"):
             return self.last
         own = self._ticks[end.step.index]
         return own if end.kind == "dropped" else max(own, end.arrival)  # drops are noted only when the trace ends
 
-    def _look_of_source(self, source: str) -> Look:
+    def _look_of_source(self, source: str) -> LegendMark:
         place = self.sources.index(source)
         name = f"item of {source}" if len(self.sources) > 1 else "item"
-        return Look(name, _OF_SOURCES[place % len(_OF_SOURCES)], *_SOURCE_SHAPES[place % len(_SOURCE_SHAPES)])
+        return LegendMark(name, _OF_SOURCES[place % len(_OF_SOURCES)], *_SOURCE_SHAPES[place % len(_SOURCE_SHAPES)])
 
     def _items(self) -> list[Mark]:
-        fates: dict[Step, tuple[int, int]] = {}  # the place in _FATES of the end that says most, and its tick
+        fates: dict[TraceStep, tuple[int, int]] = {}  # the place in _FATES of the end that says most, and its tick
         in_a_result, no_end = (_FATES.index("sink"), 0), (_FATES.index("unfinished"), self.last)
         for step in reversed(self._recording.steps):
             # The trouble of what is only maybe made of a step is not shown as its own.
@@ -192,7 +192,7 @@ class Scene:
         bands: dict[tuple[Any, ...], Band] = {}
         key_numbers: dict[Any, int] = {}
 
-        def add(node: str, span: Span, step: Step, first_tick: int) -> None:
+        def add(node: str, span: WindowSpan, step: TraceStep, first_tick: int) -> None:
             key = key_numbers.setdefault(span.key, len(key_numbers))
             if key == len(self.keys):
                 self.keys.append(self._key_text(node, span.key))
@@ -258,7 +258,7 @@ class Scene:
                 self.held[step.index] = bool(step.span), sending_text(step), closer(step.sent_at), late
 
 
-def _paint(size: object, span: Span, key: int) -> tuple[str, float]:
+def _paint(size: object, span: WindowSpan, key: int) -> tuple[str, float]:
     """Return the colour and the opacity of a window. A few that overlap differ in colour; many are paler."""
     if isinstance(size, Session):
         return _OVERLAPPING[key % len(_OVERLAPPING)], 0.11

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from html import escape
 
 from streamweave_lab.jupyter.charts.canvas import GREY, Axis, image
-from streamweave_lab.jupyter.trace.scene import AFTER, Axes, Look, Scene
+from streamweave_lab.jupyter.trace.scene import AFTER, Axes, LegendMark, Scene
 
 _WIDTH, _HEIGHT, _BOTTOM, _LETTER = 860, 340, 300, 6
 _MOST_LABELS = 30
@@ -112,7 +112,7 @@ def _marks(scene: Scene, x: Axis, y: Axis) -> Iterator[str]:
         at_point[across, up] += 1
 
 
-def _shape(look: Look) -> str:
+def _shape(look: LegendMark) -> str:
     fill = f'fill="{look.colour}" fill-opacity="{int(look.is_filled)}"'
     return f'<path d="{look.path}" stroke="{look.colour}" stroke-width="1.5" {fill}/>'
 

@@ -17,7 +17,7 @@ _PACE_SECONDS = 0.9
 _RATE_SECONDS = 5.0
 
 
-class Reading(NamedTuple):
+class WidgetFigures(NamedTuple):
     """The figures of one moment, from which single widgets set their traits."""
 
     status: Status
@@ -35,7 +35,7 @@ class Follower(Protocol):
     def _is_dismissed(self) -> bool:
         """Whether it was closed or its last output was cleared."""
 
-    def _take(self, reading: Reading) -> None:
+    def _take(self, reading: WidgetFigures) -> None:
         """Set the traits."""
 
     def _move_to(self, run: Run) -> None:
@@ -54,14 +54,14 @@ class _Meter:
         self._totals: deque[tuple[float, int]] = deque()
         """The uptime and the items of recent readings."""
 
-    def read(self, status: Status, numbers: Numbers) -> Reading:
+    def read(self, status: Status, numbers: Numbers) -> WidgetFigures:
         counts = numbers.counts
         items = int(sum(counts[place] for place in self._inflow))
         errors = {name: int(counts[place]) for name, place in self._errors.items() if counts[place]}
         lag = None
         if status.frontier is not None and isfinite(numbers.newest):
             lag = max(0.0, numbers.newest - status.frontier)
-        return Reading(status, items, self._rate(status, items), lag, errors)
+        return WidgetFigures(status, items, self._rate(status, items), lag, errors)
 
     def _rate(self, status: Status, items: int) -> float | None:
         if status.state in ENDED:
@@ -122,7 +122,7 @@ class Followers:
             if not widget._is_dismissed:
                 widget._move_to(run)
 
-    def _read(self, status: Status, numbers: Numbers) -> Reading:
+    def _read(self, status: Status, numbers: Numbers) -> WidgetFigures:
         # Only a run in another process can turn into another one, and its Status always has the nodes.
         run = status.started_at, len(numbers.counts)
         if self._meter is None or (status.nodes and run != self._metered):

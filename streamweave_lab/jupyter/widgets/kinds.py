@@ -8,7 +8,7 @@ from typing import Any
 import traitlets
 
 from streamweave_lab.engine.protocol import BasicRun
-from streamweave_lab.jupyter.widgets.followers import Reading
+from streamweave_lab.jupyter.widgets.followers import WidgetFigures
 from streamweave_lab.jupyter.widgets.single import SingleWidget
 from streamweave_lab.status.incidents.standing import incidents_of
 
@@ -25,7 +25,7 @@ class Readiness(SingleWidget):
     incidents = traitlets.Tuple(read_only=True)
     """The cause and the root of each alarming incident, worst first. Changes and muted incidents are left out."""
 
-    def _traits_in(self, reading: Reading) -> dict[str, Any]:
+    def _traits_in(self, reading: WidgetFigures) -> dict[str, Any]:
         findings = tuple((each.cause, each.node) for each in reading.status.findings)
         incidents = tuple((each.cause, each.node) for each in incidents_of(reading.status) if each.is_alarming)
         own = {"reasons": reading.status.reasons, "findings": findings, "incidents": incidents}
@@ -42,7 +42,7 @@ class Throughput(SingleWidget):
     rate = traitlets.Float(None, allow_none=True, read_only=True)
     """Items a second, over the last five seconds. It is 0 after the end, and None while it is not known."""
 
-    def _traits_in(self, reading: Reading) -> dict[str, Any]:
+    def _traits_in(self, reading: WidgetFigures) -> dict[str, Any]:
         return super()._traits_in(reading) | {"items": reading.items, "rate": reading.rate}
 
 
@@ -63,7 +63,7 @@ class Backpressure(_WithTable):
     bottleneck = traitlets.Unicode(None, allow_none=True, read_only=True)
     """The name of the node that slows the run down, or of an edge between shards; None if all nodes keep up."""
 
-    def _traits_in(self, reading: Reading) -> dict[str, Any]:
+    def _traits_in(self, reading: WidgetFigures) -> dict[str, Any]:
         status = reading.status
         return super()._traits_in(reading) | {"bottleneck": status.bottleneck_node or status.bottleneck_edge}
 
@@ -80,7 +80,7 @@ class Frontier(_WithTable):
     held_by = traitlets.Unicode(None, allow_none=True, read_only=True)
     """The name of the node that holds the frontier back, or None."""
 
-    def _traits_in(self, reading: Reading) -> dict[str, Any]:
+    def _traits_in(self, reading: WidgetFigures) -> dict[str, Any]:
         own = {"frontier": reading.status.frontier, "lag": reading.lag, "held_by": reading.status.frontier_held_by}
         return super()._traits_in(reading) | own
 
@@ -96,7 +96,7 @@ class Nodes(SingleWidget):
     errors = traitlets.Dict(read_only=True)
     """How many items each node has refused, by its name. Nodes without errors are left out."""
 
-    def _traits_in(self, reading: Reading) -> dict[str, Any]:
+    def _traits_in(self, reading: WidgetFigures) -> dict[str, Any]:
         return super()._traits_in(reading) | {"errors": dict(reading.errors)}
 
 
@@ -116,7 +116,7 @@ class Settings(SingleWidget):
     values = traitlets.Dict(read_only=True)
     """The active settings, by name. Secrets are masked."""
 
-    def _traits_in(self, reading: Reading) -> dict[str, Any]:
+    def _traits_in(self, reading: WidgetFigures) -> dict[str, Any]:
         config = reading.status.config
         if config is None:
             return super()._traits_in(reading) | {"version": None, "values": {}}

@@ -16,7 +16,7 @@ from streamweave_lab.engine.protocol import BasicRun, Run
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.display import keep_picture, shared_console
-from streamweave_lab.jupyter.widgets.followers import Reading
+from streamweave_lab.jupyter.widgets.followers import WidgetFigures
 from streamweave_lab.jupyter.widgets.still import still
 from streamweave_lab.showing import show_error
 
@@ -80,11 +80,11 @@ class SingleWidget(BaseWidget):
         self._console = shared_console(run)
         self._console.add_follower(self)
 
-    def _traits_in(self, reading: Reading) -> dict[str, Any]:
+    def _traits_in(self, reading: WidgetFigures) -> dict[str, Any]:
         """Return the values of the traits by their names. A subclass adds its own."""
         return {"ready": reading.status.ready, "state": reading.status.state}
 
-    def _take(self, reading: Reading) -> None:
+    def _take(self, reading: WidgetFigures) -> None:
         before, self._taken = self._taken, self._traits_in(reading)
         if self._taken == before:
             return

@@ -72,7 +72,7 @@ class Call(Step[I_contra, O_co], Attempting):
 
     **Kept results.** A resume does not repeat a call that has succeeded, after a failure, a suspend or an edit. A kept
     result serves one unchanged item. A run that fails waits up to 10 seconds for the calls under way. A kill repeats
-    the calls since the last checkpoint. The manual's resume reference has all cases.
+    the calls since the last checkpoint. The manual's resume reference has the details.
 
     **Checkpoints.** A checkpoint or suspend waits for the items ahead of it. If a call is not due within 5 seconds, it
     saves those items and their results instead, and a suspend does so for any retry. With a store, this requires that

@@ -1,4 +1,4 @@
-"""Pace: says when the next call may begin, so that a server never counts more than one limit allows.
+"""CallPace: says when the next call may begin, so that a server never counts more than one limit allows.
 
 Calls are spread evenly, because that satisfies fixed windows, sliding windows and token buckets alike. Timers come a
 little late and costs differ, so the next calls may catch up, but never beyond the allowance within any window.
@@ -24,7 +24,7 @@ _ENTRIES_IN_A_WINDOW = 1000
 """Calls that cost less than this part of the allowance are noted together, to save memory in a long window."""
 
 
-class Pace:
+class CallPace:
     """One limit of `rate` a second. With a `period` it counts costs within so many seconds, and otherwise calls.
 
     If its node is on several shards, they take turns by the time of day.
@@ -49,7 +49,7 @@ class Pace:
         self.claims: dict[object, float] = {}
         """The nodes that wait for this limit, the first one first, each with the end of its turn."""
 
-    def continue_after(self, earlier: Pace) -> None:
+    def continue_after(self, earlier: CallPace) -> None:
         """Keep the new distance from the last call under an earlier limit."""
         if earlier._began:
             self._next = earlier._began[-1][0]

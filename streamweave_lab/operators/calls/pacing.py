@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary, WeakValueDictionary
 from streamweave_lab.clock import Clock
 from streamweave_lab.durations import rate_text
 from streamweave_lab.operators.calls.call import Call
-from streamweave_lab.operators.calls.pace import Pace
+from streamweave_lab.operators.calls.pace import CallPace
 from streamweave_lab.operators.calls.rate import Rate
 
 Costs = tuple[float, ...]
@@ -20,16 +20,16 @@ Costs = tuple[float, ...]
 _TICK = 1e-6
 """Seconds. The event loop may call a timer so much too early."""
 _SMOOTHING = 0.2
-_SHARED: WeakValueDictionary[tuple[bytes, int], Pace] = WeakValueDictionary()
+_SHARED: WeakValueDictionary[tuple[bytes, int], CallPace] = WeakValueDictionary()
 """The pace of each Rate that is in use, by its identity and the id of the clock."""
-_NEWEST: WeakKeyDictionary[Rate, Pace] = WeakKeyDictionary()
+_NEWEST: WeakKeyDictionary[Rate, CallPace] = WeakKeyDictionary()
 """Keeps a pace alive between runs, so that the next one knows what was spent."""
 _LOCK = Lock()
 """Runs that share a Rate may be in different threads."""
 
 
 class _Limit(NamedTuple):
-    pace: Pace
+    pace: CallPace
     text: str
     column: int | None = None
     """Its place in `Costs`; None if it counts calls."""
@@ -45,7 +45,7 @@ class Pacing:
         self._rates = node._shared_rates
         self._limits = [_shared_limit(clock, rate, column) for column, rate in enumerate(self._rates)]
         self._claimant: object = earlier._claimant if earlier else object()
-        self._own: Pace | None = Pace(clock, node.rate, node._placement) if node.rate else None
+        self._own: CallPace | None = CallPace(clock, node.rate, node._placement) if node.rate else None
         if self._own is not None:
             self._limits.append(_Limit(self._own, rate_text(node.rate or 0)))
             if earlier is not None and earlier._own is not None:
@@ -113,7 +113,7 @@ def pacing_of(clock: Clock, node: Call[Any, Any], earlier: Pacing | None = None)
 
 def _shared_limit(clock: Clock, rate: Rate, column: int) -> _Limit:
     has_cost = rate._cost is not None
-    new = Pace(clock, rate._amount / rate._period, period=rate._period if has_cost else None)
+    new = CallPace(clock, rate._amount / rate._period, period=rate._period if has_cost else None)
     with _LOCK:
         pace = _NEWEST[rate] = _SHARED.setdefault((rate._identity, id(clock)), new)
     return _Limit(pace, rate._text, column if has_cost else None)

@@ -14,7 +14,7 @@ from typing import Any
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.edges import ChangeFeed, TakesChanges
 from streamweave_lab.graph.changes.row_change import RowChange, is_same_row
-from streamweave_lab.graph.facts import Facts, Read, State
+from streamweave_lab.graph.facts import Facts, Read, StateFacts
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Step
@@ -27,7 +27,7 @@ from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.function_base import check_key
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
-from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
+from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, StateTable
 from streamweave_lab.operators.newest.order_watch import graph_of
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.restoring import own_dict, used_up
@@ -72,7 +72,7 @@ class RetractingReduce(Step[Any, Any], TakesChanges, HasTables, Divisible, WithS
             changes=ChangeFeed(self.name, self._layout.keys),
             aggregates=self._fold,
             lineage="groups",
-            state=State(lambda: len(self._key_table), "group", keeps_for=inf),
+            state=StateFacts(lambda: len(self._key_table), "group", keeps_for=inf),
         )
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
@@ -189,7 +189,7 @@ class RetractingReduce(Step[Any, Any], TakesChanges, HasTables, Divisible, WithS
         """Return the groups, and how often each value occurs in them."""
         return {"groups": self._key_table, "values": self._counted.table}
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         return self._key_table, self._counted.table
 
     def restore(self, state: Any) -> None:

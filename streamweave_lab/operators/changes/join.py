@@ -16,7 +16,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.changes.edges import ChangeFeed, KeyFields, TakesChanges
 from streamweave_lab.graph.changes.row_change import RowChange
-from streamweave_lab.graph.facts import Facts, Read, State
+from streamweave_lab.graph.facts import Facts, Read, StateFacts
 from streamweave_lab.graph.fields.picking import Names, names_of
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
@@ -29,7 +29,7 @@ from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, fie
 from streamweave_lab.operators.combining.matching.node import MatchingNode, shard_key
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
-from streamweave_lab.operators.keyed.table import HasTables, Table
+from streamweave_lab.operators.keyed.table import HasTables, StateTable
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.showing import show
 
@@ -102,7 +102,7 @@ class Join(MatchingNode, Outlet[dict[str, Any]], TakesChanges, HasTables, Divisi
             changes=self._changes_sent(),
             matches_keys=True,
             lineage="pairs",
-            state=State(lambda: sum(len(side.keys) for side in list(self._sides.values())), "row", keeps_for=inf),
+            state=StateFacts(lambda: sum(len(side.keys) for side in list(self._sides.values())), "row", keeps_for=inf),
         )
 
     def _changes_sent(self) -> ChangeFeed:
@@ -280,7 +280,7 @@ class Join(MatchingNode, Outlet[dict[str, Any]], TakesChanges, HasTables, Divisi
         tables = {part: side.snapshot() for part, side in self._sides.items()}
         return {**tables, **saved_fields(self._flat_rows), "time": self._latest_time}
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         return [table for side in self._sides.values() for table in side.tables]
 
     def restore(self, state: Any) -> None:

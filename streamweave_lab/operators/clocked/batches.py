@@ -19,7 +19,7 @@ from typing import Any
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.facts import Facts, Read, State
+from streamweave_lab.graph.facts import Facts, Read, StateFacts
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure, with_times
@@ -88,7 +88,7 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
             waits_for="clock",
             postpones=True,
             owed=lambda input_ends: len(self._open) if input_ends and self.holds else 0,
-            state=State(lambda: self.holds, "item"),
+            state=StateFacts(lambda: self.holds, "item"),
         )
 
     def opened(self) -> None:

@@ -18,7 +18,7 @@ from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.facts import Facts, State
+from streamweave_lab.graph.facts import Facts, StateFacts
 from streamweave_lab.graph.items.moments import Stay
 from streamweave_lab.graph.items.stopping import stopper_of, with_times
 from streamweave_lab.graph.node import Step
@@ -191,7 +191,7 @@ class Delay(PostponingStep[T, T]):
             postpones=True,
             sends_held=True,
             seconds_left=self._seconds_left,
-            state=State(lambda: self.holds, "item"),
+            state=StateFacts(lambda: self.holds, "item"),
         )
 
     def on_batch(self, port: str, batch: Batch) -> None:

@@ -23,7 +23,7 @@ from typing import Any
 from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.facts import Facts, State
+from streamweave_lab.graph.facts import Facts, StateFacts
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.calls.attempts import Attempting, ErrorTypes
@@ -88,7 +88,7 @@ class Retry(PostponingStep[I_contra, O_co], Attempting):
             postpones=True,
             sends_held=True,
             counters={"failed_attempts": lambda: self._failed_attempts},
-            state=State(lambda: self.holds, "item"),
+            state=StateFacts(lambda: self.holds, "item"),
         )
 
     def opened(self) -> None:

@@ -21,7 +21,7 @@ from typing import Any
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import HoldFullError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.facts import Bound, Facts, Read, State
+from streamweave_lab.graph.facts import Bound, Facts, Read, StateFacts
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import each_item, item_failure, with_times
@@ -35,7 +35,7 @@ from streamweave_lab.operators.contents.facts import Due, Fact, Held, Item, Part
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
-from streamweave_lab.operators.keyed.standstill import Standstill, WaitsForItems
+from streamweave_lab.operators.keyed.standstill import StandstillSpan, WaitsForItems
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import returns_copy
@@ -105,7 +105,7 @@ class Throttle(_ClockStep[T]):
             multiplies=False,
             lineage="item",
             limits_rate=True,
-            state=State(lambda: len(self._sent), "key"),
+            state=StateFacts(lambda: len(self._sent), "key"),
         )
 
     def _tunable_arguments(self) -> dict[str, float | None]:
@@ -231,7 +231,7 @@ class Debounce(_ClockStep[T], WaitsForItems):
             by_arrival=True,
             lineage="kept items",
             waits_for="clock",
-            state=State(lambda: len(self._held), "key"),
+            state=StateFacts(lambda: len(self._held), "key"),
             limits=lambda: [Bound(len(self._held), self._hold, "key", _FEWER_KEYS)],
         )
 
@@ -347,7 +347,7 @@ class Debounce(_ClockStep[T], WaitsForItems):
         """Return the frontier, or the earliest event time of a held item if that is before it."""
         return min(frontier, self._earliest.time)
 
-    def _put_off(self, standstill: Standstill) -> None:
+    def _put_off(self, standstill: StandstillSpan) -> None:
         """Postpone the held items after a downtime or pause, because newer items of their keys may be waiting."""
         latest = self._time.now() + self._seconds  # the items that come next must not be due earlier
         for key, (item, time, due) in [*self._held.items()]:

@@ -17,7 +17,7 @@ from streamweave_lab.clock import VirtualClock
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.contents.facts import Due
 from streamweave_lab.operators.contents.state_views import TimerView
-from streamweave_lab.operators.keyed.standstill import Standstill
+from streamweave_lab.operators.keyed.standstill import StandstillSpan
 from streamweave_lab.operators.keyed.table import KeyedTable
 
 _TOLERATED_CANCELLED = 64
@@ -111,7 +111,7 @@ class Timers:
             del self.numbers_by_key[key]
         return instant, key
 
-    def put_off(self, standstill: Standstill) -> None:
+    def put_off(self, standstill: StandstillSpan) -> None:
         """Postpone the timers after a downtime or pause, so that the waiting items can still cancel them.
 
         This is only for timers whose instants are times of day. Those from `standstill.horizon` on need not move.

@@ -45,7 +45,7 @@ from streamweave_lab.operators.combining.holding import (
     warn_of_no_effect,
 )
 from streamweave_lab.operators.combining.matching.answered import Answered
-from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, Entry
+from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, HeldItem
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, fields_of_all, saved_fields
 from streamweave_lab.operators.combining.matching.keys import rekeyed
 from streamweave_lab.operators.contents.facts import Held, Item
@@ -53,7 +53,7 @@ from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.function_base import check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, keyed_state
-from streamweave_lab.operators.keyed.table import Table
+from streamweave_lab.operators.keyed.table import StateTable
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.windows.late_rule import report_partly_late
@@ -244,11 +244,11 @@ class Enrich(
 
         return AsOfColumns(self, flat)
 
-    def _entries(self) -> Iterator[Entry]:
-        yield from (Entry("in", *each) for each in self._items)
-        yield from (Entry("table", *each) for each in self._rows)
+    def _entries(self) -> Iterator[HeldItem]:
+        yield from (HeldItem("in", *each) for each in self._items)
+        yield from (HeldItem("table", *each) for each in self._rows)
 
-    def _keep_entries(self, entries: list[Entry]) -> None:
+    def _keep_entries(self, entries: list[HeldItem]) -> None:
         for port, time, number, key, item, _ in entries:
             heappush(self._rows if port == "table" else self._items, (time, number, key, item))
 
@@ -571,7 +571,7 @@ class Enrich(
             **({"changing": self._changing_rows.snapshot()} if self._incoming_changes else {}),
         }
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         return (*super()._state_tables(), *(self._changing_rows.tables if self._incoming_changes else []))
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:

@@ -31,19 +31,19 @@ from typing_extensions import TypeVar
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch, Failure
-from streamweave_lab.graph.facts import Facts, Read, State
+from streamweave_lab.graph.facts import Facts, Read, StateFacts
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.combining.holding import PAUSE, HoldingNode, do_in_turns, waiting_limit
-from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, Entry
+from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, HeldItem
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, Row, fields_of_all, saved_fields
 from streamweave_lab.operators.contents.joins import BothSidesView, SideView
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.join_buffer import JoinBuffer
-from streamweave_lab.operators.keyed.table import GrowingList, HasTables, Table
+from streamweave_lab.operators.keyed.table import GrowingList, HasTables, StateTable
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.exact_time import TimeBound, last_instant, plus
 from streamweave_lab.operators.values.restoring import used_up
@@ -93,7 +93,7 @@ class _Join(BufferingJoin, HoldingNode, Outlet[P], HasTables, Divisible, WithSta
             times_results=True,
             lineage="kept items",
             waits_for="frontier",
-            state=State(lambda: self.holds, "item", keeps_for=self._longest_wait()),
+            state=StateFacts(lambda: self.holds, "item", keeps_for=self._longest_wait()),
             limits=lambda: [waiting_limit(self)],
             tally=lambda _taken, _sent: self._tally,
         )
@@ -227,12 +227,12 @@ class IntervalJoin(_Join[L, R, P]):
 
         return IntervalColumns(self, flat)
 
-    def _entries(self) -> Iterator[Entry]:
+    def _entries(self) -> Iterator[HeldItem]:
         for port, buffer in self._buffers.items():
             for number, (time, key, item) in buffer.rows.items():
-                yield Entry(port, time, number, key, item, buffer.has_match(number))
+                yield HeldItem(port, time, number, key, item, buffer.has_match(number))
 
-    def _keep_entries(self, entries: list[Entry]) -> None:
+    def _keep_entries(self, entries: list[HeldItem]) -> None:
         for port, time, number, key, item, has_match in entries:
             self._buffers[port].add(number, (time, key, item))
             if has_match:
@@ -308,7 +308,7 @@ class IntervalJoin(_Join[L, R, P]):
     def _views_of_rows(self) -> Iterable[StateView]:
         return [SideView(side, buffer) for side, buffer in self._buffers.items()]
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         self._copy_to_rows()
         return [table for buffer in self._buffers.values() for table in buffer.tables]
 
@@ -449,13 +449,13 @@ class WindowJoin(_Join[L, R, P]):
 
         return WindowColumns(self, flat)
 
-    def _entries(self) -> Iterator[Entry]:
+    def _entries(self) -> Iterator[HeldItem]:
         for start, window in self._windows.items():
             for is_left, key, item in window.values:
                 self._number += 1  # rows have no numbers; only their order within a window matters
-                yield Entry("left" if is_left else "right", start, self._number - 1, key, item)
+                yield HeldItem("left" if is_left else "right", start, self._number - 1, key, item)
 
-    def _keep_entries(self, entries: list[Entry]) -> None:
+    def _keep_entries(self, entries: list[HeldItem]) -> None:
         for port, start, _, key, item, _ in entries:
             if start not in self._windows:
                 self._windows[start] = GrowingList([])
@@ -533,7 +533,7 @@ class WindowJoin(_Join[L, R, P]):
         windows = self._windows.copy().items()
         return (BothSidesView(items.values, self._every.bounds(start)) for start, items in windows)
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         self._copy_to_rows()
         return [*self._windows.values()]
 

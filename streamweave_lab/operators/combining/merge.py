@@ -18,7 +18,7 @@ from typing_extensions import TypeVar
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import HoldFullError
 from streamweave_lab.graph.batch import Batch, Failure
-from streamweave_lab.graph.facts import Facts, State
+from streamweave_lab.graph.facts import Facts, StateFacts
 from streamweave_lab.graph.items.stopping import with_times
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.on_columns import AllNeedRows
@@ -34,7 +34,7 @@ from streamweave_lab.operators.combining.sorting import SortingNode
 from streamweave_lab.operators.combining.timed_queue import TimedQueue
 
 if TYPE_CHECKING:
-    from streamweave_lab.operators.combining.waiting_columns import Run, WaitingColumns
+    from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays, WaitingColumns
 
 L = TypeVar("L", bound=Any, default=Any)
 R = TypeVar("R", bound=Any, default=Any)
@@ -81,7 +81,7 @@ class Merge(Step[T, T], SortingNode):
             waits_for="frontier",
             postpones=True,
             sends_held=True,
-            state=State(lambda: self.holds, "item"),
+            state=StateFacts(lambda: self.holds, "item"),
             limits=lambda: [waiting_limit(self)],
         )
 
@@ -115,7 +115,7 @@ class Merge(Step[T, T], SortingNode):
         if 0 < _FEW * len(self._waiting) <= len(columns) and waiting.adopts(self._waiting):
             self._waiting.clear()
 
-    def _hold_as_rows(self, run: Run) -> None:
+    def _hold_as_rows(self, run: RowsWithArrays) -> None:
         for entry in run.entries():
             heappush(self._waiting, entry)
 
@@ -213,7 +213,7 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
             waits_for="partner",
             by_arrival=True,
             postpones=True,
-            state=State(lambda: self.holds, "item"),
+            state=StateFacts(lambda: self.holds, "item"),
         )
 
     def opened(self) -> None:

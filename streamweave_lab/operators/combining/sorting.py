@@ -15,7 +15,7 @@ from streamweave_lab.graph.on_columns import AllNeedRows, TakesColumns, as_rows
 from streamweave_lab.operators.combining.holding import PAUSE, HoldingNode
 
 if TYPE_CHECKING:
-    from streamweave_lab.operators.combining.waiting_columns import Run, WaitingColumns
+    from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays, WaitingColumns
 
 _FEWEST_ROWS = 48
 """Smaller batches are quicker as rows."""
@@ -40,7 +40,7 @@ class SortingNode(HoldingNode, TakesColumns):
         """Add rows that are on time to `waiting`. Raises: NeedsRows."""
         raise NotImplementedError  # each subclass defines it
 
-    def _hold_as_rows(self, run: Run) -> None:
+    def _hold_as_rows(self, run: RowsWithArrays) -> None:
         """Put rows that have waited as columns among the other rows."""
         raise NotImplementedError  # each subclass defines it
 
@@ -77,7 +77,7 @@ class SortingNode(HoldingNode, TakesColumns):
         if late:
             outbox.late(*late)
 
-    def _waiting_runs(self) -> Sequence[Run]:
+    def _waiting_runs(self) -> Sequence[RowsWithArrays]:
         return self._waiting_columns.runs if self._waiting_columns else ()
 
     def _releasing_columns(self, until: float) -> Iterator[None]:
@@ -92,7 +92,7 @@ class SortingNode(HoldingNode, TakesColumns):
             self._hold_as_rows(run)
             yield from PAUSE
 
-    def _sending_run(self, run: Run) -> Iterator[None]:
+    def _sending_run(self, run: RowsWithArrays) -> Iterator[None]:
         """Send the results of these rows."""
         return self._sending_columns(run.columns, run.times())
 

@@ -20,8 +20,8 @@ class TimedQueue:
     """A first-in, first-out queue of items with event times (seconds, or None), which knows the earliest of them."""
 
     def __init__(self, rows: Sequence[tuple[Any, float | None]] = ()) -> None:
-        self._parts: deque[_Part] = deque()
-        self._candidates: deque[_Part] = deque()
+        self._parts: deque[_QueuedBatch] = deque()
+        self._candidates: deque[_QueuedBatch] = deque()
         """The parts after which no part has an earlier time. Their `min_time` ascends."""
         self._length = 0
         items = [item for item, _ in rows]
@@ -35,7 +35,7 @@ class TimedQueue:
         """Append a batch."""
         if not batch.items:
             return
-        part = _Part(batch)
+        part = _QueuedBatch(batch)
         candidates = self._candidates
         self._parts.append(part)
         self._length += len(batch)
@@ -85,7 +85,7 @@ class TimedQueue:
         return earliest
 
 
-class _Part:
+class _QueuedBatch:
     """A batch in a TimedQueue, of which the first items may have been taken."""
 
     __slots__ = ("batch", "min_time", "suffix_minima", "taken")

@@ -1,7 +1,7 @@
 """WaitingColumns: batches of columns that wait for the frontier, and leave in the order of event time.
 
-Each batch becomes a `Run`, in which only the indexes of its rows are sorted. So fields that no later node needs are
-never read. A run keeps the block of its source alive; if there are many runs, some are copied into one.
+Each batch becomes a `RowsWithArrays`, in which only the indexes of its rows are sorted. So fields that no later node
+needs are never read. A run keeps the block of its source alive; if there are many runs, some are copied into one.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _MOST_MADE = 256
 """How many Python rows are made at once. That has a high fixed cost."""
 
 
-class Run:
+class RowsWithArrays:
     """Rows, and `arrays` with a value for each: its event time, its arrival number, and what its node has read."""
 
     __slots__ = ("arrays", "columns", "index", "seconds")
@@ -50,11 +50,11 @@ class Run:
     def __len__(self) -> int:
         return len(self.seconds)
 
-    def at(self, rows: slice | Array) -> Run:
+    def at(self, rows: slice | Array) -> RowsWithArrays:
         """Return some of the rows."""
-        return Run(self.columns.at(rows), [taken(each, rows) for each in self.arrays])
+        return RowsWithArrays(self.columns.at(rows), [taken(each, rows) for each in self.arrays])
 
-    def in_order(self) -> Run:
+    def in_order(self) -> RowsWithArrays:
         """Return the rows sorted by event time and arrival."""
         run = self
         if np.count_nonzero(run.seconds[1:] < run.seconds[:-1]):
@@ -78,14 +78,14 @@ class WaitingColumns:
 
     def __init__(self, *, may_leave_scattered: bool = True) -> None:
         self._may_leave_scattered = may_leave_scattered
-        self.runs: list[Run] = []
+        self.runs: list[RowsWithArrays] = []
         """Replaced as a whole, because other threads read it."""
         self._gatherer = Gatherer()
 
     def add(self, columns: Columns, times: Times | None, number: int, read: Sequence[Array]) -> None:
         """Keep a batch whose first row has this arrival number. Raises: NeedsRows, and has then changed nothing."""
         seconds = np.full(len(columns), -inf) if times is None else times.seconds
-        new = Run(columns, [seconds, np.arange(number, number + len(columns)), *read])
+        new = RowsWithArrays(columns, [seconds, np.arange(number, number + len(columns)), *read])
         if not columns.block.has_dicts:
             raise AllNeedRows("its items are objects of a class")
         if len({_form_of(run) for run in (new, *self.runs[:1])}) > 1:
@@ -96,13 +96,13 @@ class WaitingColumns:
         """Keep Python rows, each after its event time and arrival number. Return False if they are unlike the runs."""
         times, numbers, rows = zip(*entries, strict=True)
         with suppress(NeedsRows):
-            new = Run(listed(rows), [np.array(times), np.array(numbers)])
+            new = RowsWithArrays(listed(rows), [np.array(times), np.array(numbers)])
             if len(set(map(type, times))) == 1 and _form_of(new) == _form_of(self.runs[0]):
                 self.keep(new.in_order())
                 return True
         return False
 
-    def keep(self, new: Run) -> None:
+    def keep(self, new: RowsWithArrays) -> None:
         """Keep a sorted run that has the form of the others."""
         joined = [run for run in self.runs if run.columns.block is new.columns.block and len(run) < _PIECE][-1:]
         if joined:
@@ -116,7 +116,7 @@ class WaitingColumns:
         ends = (run.seconds[:_PIECE].item(-1) for run in self.runs if len(run) >= _LONG)
         return min(until, nextafter(min(ends, default=inf), inf))
 
-    def take(self, until: float) -> Run | None:
+    def take(self, until: float) -> RowsWithArrays | None:
         """Remove and return the earliest rows before `until`, with all others of their times.
 
         Return None if there are none, or if a few are scattered over many runs and may be left.
@@ -131,14 +131,14 @@ class WaitingColumns:
         parts = [self._cut(run, count) for run, count in due.items()]
         return parts[0] if len(parts) == 1 else _sorted(parts, self._gatherer.joined)
 
-    def take_any(self, until: float) -> Run | None:
+    def take_any(self, until: float) -> RowsWithArrays | None:
         """Remove and return a few rows that are to become Python rows; None if no row is before `until`."""
         for run in self.runs:
             if run.seconds[0] < until:
                 return self._cut(run, max(_FEWEST_MADE, int(run.seconds[:_MOST_MADE].searchsorted(until))))
         return None
 
-    def _cut(self, run: Run, count: int) -> Run:
+    def _cut(self, run: RowsWithArrays, count: int) -> RowsWithArrays:
         """Remove and return the first rows of a run."""
         rest = run.at(slice(count, None))
         rest.index = run.index
@@ -146,7 +146,9 @@ class WaitingColumns:
         return run.at(slice(count))
 
 
-def taken_together(one: WaitingColumns, other: WaitingColumns, until: float) -> Iterator[tuple[Run | None, Run | None]]:
+def taken_together(
+    one: WaitingColumns, other: WaitingColumns, until: float
+) -> Iterator[tuple[RowsWithArrays | None, RowsWithArrays | None]]:
     """Remove and yield the rows of both before `until`, in pieces of the same times. None stands for no rows."""
     while True:
         end = one.end_of_piece(other.end_of_piece(until))
@@ -156,7 +158,7 @@ def taken_together(one: WaitingColumns, other: WaitingColumns, until: float) -> 
         yield pieces
 
 
-def _worth_copying(runs: Sequence[Run]) -> list[Run]:
+def _worth_copying(runs: Sequence[RowsWithArrays]) -> list[RowsWithArrays]:
     """Return the runs that should become one, if any."""
     by_length = sorted(runs, key=len)
     for first, (shortest, longest) in enumerate(zip(by_length, by_length[_COPIED_TOGETHER - 1 :], strict=False)):
@@ -187,15 +189,15 @@ def late_rows(times: Times, reached: float, floor: Callable[[float], float] | No
     return is_late
 
 
-def _form_of(run: Run) -> tuple[object, ...]:
+def _form_of(run: RowsWithArrays) -> tuple[object, ...]:
     """Return what must be equal in runs that are joined. Raises: NeedsRows."""
     return run.columns.names, run.seconds.dtype
 
 
-def _sorted(runs: Sequence[Run], join: Callable[..., Columns]) -> Run:
+def _sorted(runs: Sequence[RowsWithArrays], join: Callable[..., Columns]) -> RowsWithArrays:
     """Return one sorted run with the rows of all."""
     arrays = list(map(_concatenated, zip(*(run.arrays for run in runs), strict=True)))
-    return Run(join(*(run.columns for run in runs)), arrays).in_order()
+    return RowsWithArrays(join(*(run.columns for run in runs)), arrays).in_order()
 
 
 def _concatenated(arrays: Sequence[Array]) -> Array:

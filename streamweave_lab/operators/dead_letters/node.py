@@ -8,7 +8,7 @@ from typing import Any
 
 from streamweave_lab.errors import HoldFullError, NotRunningError
 from streamweave_lab.graph.batch import Batch, Failure
-from streamweave_lab.graph.facts import Bound, Facts, State
+from streamweave_lab.graph.facts import Bound, Facts, StateFacts
 from streamweave_lab.graph.items.redaction import redact_error, show_item
 from streamweave_lab.graph.items.stopping import with_times
 from streamweave_lab.graph.node import Sink
@@ -16,7 +16,7 @@ from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.dead_letters.groups import LetterGroup, Letters, error_name, summed
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
-from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
+from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, StateTable
 from streamweave_lab.operators.values.copies import at_once, returns_copy
 from streamweave_lab.operators.values.tabular import Tabular
 
@@ -62,7 +62,7 @@ class DeadLetters(Sink[Failure[Any]], Tabular, HasTables, Divisible):
             keeps="failures",
             contents=lambda: None if self._failures is None else self._failures.values,
             traits=(TRAIT,),
-            state=State(self._count, "dead letter", _REMEDY),
+            state=StateFacts(self._count, "dead letter", _REMEDY),
             limits=lambda: [Bound(self._count(), self._hold, "dead letter", _WHEN_FULL)],
         )
 
@@ -137,7 +137,7 @@ class DeadLetters(Sink[Failure[Any]], Tabular, HasTables, Divisible):
     def _count(self) -> int:
         return len(self._failures or ())
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         assert self._failures is not None  # noqa: S101 - only an open node is asked
         return self._failures, self._came_at
 

@@ -31,7 +31,7 @@ from typing import Any, Literal, TypeVar, get_args
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.facts import State
+from streamweave_lab.graph.facts import StateFacts
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.clocked.timers import Alarm
 from streamweave_lab.operators.combining.holding import do_in_turns
@@ -39,8 +39,8 @@ from streamweave_lab.operators.contents.facts import Due, Held
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.event_expiry import REPORT_EVERY, EventExpiry, is_by_event_time
-from streamweave_lab.operators.keyed.standstill import Standstill, WaitsForItems
-from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, Table
+from streamweave_lab.operators.keyed.standstill import StandstillSpan, WaitsForItems
+from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, StateTable
 from streamweave_lab.operators.values.restoring import used_up
 
 ExpireBy = Literal["clock", "event_time"]
@@ -103,7 +103,7 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
             merged.expired_keys = sum(part.expired_keys for part in parts)
         return merged
 
-    def _put_off(self, standstill: Standstill) -> None:
+    def _put_off(self, standstill: StandstillSpan) -> None:
         """Postpone the expiry of keys, because the run was down or paused."""
         if self._key_expiry:
             self._key_expiry.put_off(standstill)
@@ -124,7 +124,7 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
         self._key_table = KeyedTable(values, save=save)
         return values
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         return (self._key_table, self._key_ages.ages) if self._key_ages else (self._key_table,)
 
     def _state_views(self) -> Iterable[StateView]:
@@ -184,14 +184,14 @@ class ExpiringNode(Node, HasTables, Divisible, WithStateViews, WaitsForItems):
         return by_key
 
 
-def keyed_state(node: ExpiringNode, *, gathers: bool = True, within: float | None = None) -> State:
+def keyed_state(node: ExpiringNode, *, gathers: bool = True, within: float | None = None) -> StateFacts:
     """Return the facts of a node's table. `gathers` says whether it gains keys that only `expire_after` removes.
 
     `within` are the seconds after which it forgets a key anyway.
     """
     is_for_ever = gathers and node._idle_key_seconds is None
     keeps_for = min(filter(None, (within, node._idle_key_seconds)), default=0.0)
-    return State(lambda: len(node._key_table), "key", "give it expire_after=" if is_for_ever else None, keeps_for)
+    return StateFacts(lambda: len(node._key_table), "key", "give it expire_after=" if is_for_ever else None, keeps_for)
 
 
 class IdleKeys:
@@ -269,7 +269,7 @@ class IdleKeys:
         message = f"{node.name} forgot keys that were idle for {self._seconds:g} s: {self._reported_count:,} so far"
         node.tell("node.keys_expired", message)
 
-    def put_off(self, standstill: Standstill) -> None:
+    def put_off(self, standstill: StandstillSpan) -> None:
         """Postpone the keys that would expire before the items from a downtime or pause have had time to arrive."""
         seconds = self._seconds
         # Deadlines from `standstill.horizon` on can stay, and `standstill.put_off` gives an earlier one its new time.

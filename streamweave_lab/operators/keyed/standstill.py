@@ -16,7 +16,7 @@ FIRST_ITEMS_SECONDS = 2.0
 """How long the first items may take to reach a node after the run continues."""
 
 
-class Standstill(NamedTuple):
+class StandstillSpan(NamedTuple):
     """The wall times between which a run was down or paused. After a savepoint, `since` is when that was taken.
 
     The backlog is assumed to be read at least as quickly as it had come. So a deadline need not move further than the
@@ -43,6 +43,6 @@ class Standstill(NamedTuple):
 class WaitsForItems:
     """A node with deadlines that an item would cancel or move."""
 
-    def _put_off(self, standstill: Standstill) -> None:
+    def _put_off(self, standstill: StandstillSpan) -> None:
         """Postpone the deadlines. The engine calls this while the node is not processing anything."""
         raise NotImplementedError  # each subclass defines it

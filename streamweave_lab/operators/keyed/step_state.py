@@ -32,7 +32,7 @@ from types import MappingProxyType
 from typing import Any
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.graph.facts import State
+from streamweave_lab.graph.facts import StateFacts
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.operators.clocked.timers import Timers, WallTime
 from streamweave_lab.operators.combining.holding import HoldingNode
@@ -41,8 +41,8 @@ from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode, dealt_ages
 from streamweave_lab.operators.keyed.per_key import initials_in, per_key_names
 from streamweave_lab.operators.keyed.rekeying import is_keyed_state, migrated_with_timers
-from streamweave_lab.operators.keyed.standstill import Standstill
-from streamweave_lab.operators.keyed.table import KeyedTable, Table
+from streamweave_lab.operators.keyed.standstill import StandstillSpan
+from streamweave_lab.operators.keyed.table import KeyedTable, StateTable
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.restoring import own_state, used_up
 
@@ -132,7 +132,7 @@ class KeyedStepState(ExpiringNode, HoldingNode):
             return migrated_with_timers(state, bring_up)
         return bring_up(state)
 
-    def _put_off(self, standstill: Standstill) -> None:
+    def _put_off(self, standstill: StandstillSpan) -> None:
         """Postpone expiry and timeouts, because the run was down or paused."""
         super()._put_off(standstill)
         self._timeouts.put_off(standstill)
@@ -153,7 +153,7 @@ class KeyedStepState(ExpiringNode, HoldingNode):
         self._per_key_tables = {name: KeyedTable(by_key) for name, by_key in values.items()}
         self._keys_used = None
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         """Return all tables for a checkpoint, after telling them which keys were used."""
         self._touch_keys_used()
         ages = (self._key_ages.ages,) if self._key_ages else ()
@@ -207,13 +207,13 @@ def _timeouts_by(clock: tuple[float, float], state: Any) -> list[tuple[float, An
     return [(due + shift, key) for due, key in state["timeouts"]]
 
 
-def state_of_step(step: KeyedStepState) -> State:
+def state_of_step(step: KeyedStepState) -> StateFacts:
     """Return what a step keeps. With several PerKeys it counts values, because only a search could count their keys."""
     per_keys = len(initials_in(type(step)))
     if not per_keys:
-        return State(lambda: len(step._timers.table) + len(step._timeouts.table), "timer")
+        return StateFacts(lambda: len(step._timers.table) + len(step._timeouts.table), "timer")
     may_forget = step._idle_key_seconds or users_hook(step, ("on_timer", "on_timeout"))
-    return State(
+    return StateFacts(
         lambda: sum(map(len, (step._values or {}).values())),
         "key" if per_keys == 1 else "value",
         None if may_forget else "give it expire_after=, or call self.forget() when a key is done",

@@ -33,7 +33,7 @@ _FEW_KEYS = 1000
 """Up to this many touched keys are always tracked, however small the table is."""
 
 
-class Table(ABC):
+class StateTable(ABC):
     """A part of a node's state that may be large. `save` turns a value into plain data."""
 
     __slots__ = ("form", "noted_share", "save", "stored_as")
@@ -86,7 +86,7 @@ class Table(ABC):
         """
 
 
-class KeyedTable(Table):
+class KeyedTable(StateTable):
     """A dictionary in a node's state. The node works on `values`, a plain dict, and says which keys it has used.
 
     Touch every key that is set, removed or moved to the end, and every key whose value may be changed in place. That
@@ -203,7 +203,7 @@ class KeyedTable(Table):
         return in_form(self.form, saved)
 
 
-class GrowingList(Table):
+class GrowingList(StateTable):
     """A list in a node's state to which items are only added. The "keys" of its changes are indexes."""
 
     __slots__ = ("_last_saved", "_saved_length", "values")
@@ -278,6 +278,6 @@ class HasTables:
     )
     """A user's override of one of these methods may change a table without touching keys, so it is saved whole."""
 
-    def _state_tables(self) -> Sequence[Table]:
-        """Return every Table that a snapshot would have now."""
+    def _state_tables(self) -> Sequence[StateTable]:
+        """Return every StateTable that a snapshot would have now."""
         return (self._key_table,)

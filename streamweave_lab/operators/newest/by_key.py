@@ -12,7 +12,7 @@ from typing_extensions import TypeVar
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.graph.changes.edges import TakesChanges
 from streamweave_lab.graph.changes.row_change import RowChange, is_same_row, newest_row
-from streamweave_lab.graph.facts import State
+from streamweave_lab.graph.facts import StateFacts
 from streamweave_lab.graph.fields.picking import names_of, picker
 from streamweave_lab.operators.contents.facts import Held, Item
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
@@ -51,9 +51,9 @@ class NewestByKey(KeepsNewest, Tabular, TakesChanges, Generic[T]):
         self._items = self._keep_by_key({})  # the base class also wraps this dict as `_key_table`
         self._begin_with_times({})
 
-    def _rows_held(self) -> State:
+    def _rows_held(self) -> StateFacts:
         """Return the facts of rows that stay until a change deletes them."""
-        return State(lambda: len(self._items or ()), "row", keeps_for=inf)
+        return StateFacts(lambda: len(self._items or ()), "row", keeps_for=inf)
 
     def _is_new_enough(self, key: Any, item: Any, time: float | None, *, deletes: bool) -> bool:
         """Return whether an item is new enough to change its key. If so, its time is noted."""

@@ -7,7 +7,7 @@ from typing import Any
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
-from streamweave_lab.operators.keyed.table import Table
+from streamweave_lab.operators.keyed.table import StateTable
 from streamweave_lab.operators.newest.key_times import KeyTimes, KeyVersions
 from streamweave_lab.operators.newest.order_watch import OlderItemWatch
 from streamweave_lab.operators.newest.rule import Newest, NewestRule
@@ -46,6 +46,6 @@ class KeepsNewest(ExpiringNode):
     def _count_ignored(self) -> int:
         return self._key_times.ignored if self._key_times else 0
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         own = (self._key_times.times, self._key_times.deleted) if self._key_times else ()
         return (*super()._state_tables(), *own)

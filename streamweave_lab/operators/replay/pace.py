@@ -1,7 +1,7 @@
 """Decide when the items of a paced replay are due.
 
-A replay may send recorded items at the speed at which they happened, or at a multiple of it. `Pace` converts between
-the run's clock and event time, the time written in the items. `NextItem` uses it for `Replay(speed=…)` and
+A replay may send recorded items at the speed at which they happened, or at a multiple of it. `ReplayPace` converts
+between the run's clock and event time, the time written in the items. `NextItem` uses it for `Replay(speed=…)` and
 `Replay(every=…)`: the source calls `put` with the item that it has read, sleeps for `wait`, and then calls `take`.
 """
 
@@ -20,7 +20,7 @@ _SHORTEST_WAIT = 1e-7
 """Seconds of the clock. A shorter wait is only a rounding error, and counts as none."""
 
 
-class Pace:
+class ReplayPace:
     """Maps the run's clock to event time, at a speed that can change without a jump.
 
     `speed` is how many seconds of event time pass in a second of the clock; None means as fast as possible. Nothing is
@@ -85,7 +85,7 @@ class NextItem:
     """
 
     def __init__(self, speed: float, time: Callable[[Any], float | None] | None) -> None:
-        self._pace = Pace(speed)
+        self._pace = ReplayPace(speed)
         self._time = time
         self._count = 0
         """How many items were put. Without `time`, this number serves as their event time."""

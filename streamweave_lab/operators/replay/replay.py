@@ -37,13 +37,13 @@ from streamweave_lab.graph.facts import Facts, has_own_code
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.items.event_time import to_seconds
-from streamweave_lab.graph.on_columns import GivesColumns, Wanted
+from streamweave_lab.graph.on_columns import GivesColumns, WantedColumns
 from streamweave_lab.graph.port import O_co
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Since, Source, Wait, ahead_of, lag_and_idle_after
 from streamweave_lab.operators.combining.holding import warn_of_no_effect
 from streamweave_lab.operators.replay.pace import NextItem
 from streamweave_lab.operators.replay.tables import ReplayedTable, table_in
-from streamweave_lab.operators.replay.used_iterators import Use, items_gone, use_of
+from streamweave_lab.operators.replay.used_iterators import IteratorUse, items_gone, use_of
 from streamweave_lab.showing import how_many, show
 
 
@@ -90,7 +90,7 @@ class Replay(Source[O_co], GivesColumns):
     """Holds the item that was read ahead until it is due; None if the replay is not paced."""
     _pace_argument: Mapping[str, float] = MappingProxyType({})
     """`speed` or `every` with its value; empty if the replay is not paced."""
-    _use: Use | None = None
+    _use: IteratorUse | None = None
     """Counts the items taken from an iterator, to warn a later Replay of it; None for other iterables."""
 
     if not TYPE_CHECKING:  # type checkers must take the arguments from `__init__`
@@ -265,7 +265,7 @@ class Replay(Source[O_co], GivesColumns):
     def _is_table(self) -> bool:
         return isinstance(self._items, ReplayedTable)
 
-    def _why_rows(self, wanted: Wanted) -> str | None:
+    def _why_rows(self, wanted: WantedColumns) -> str | None:
         """Return why this source cannot send whole columns; None if it can."""
         if not self._is_table():
             return "it replays single items, not a table"

@@ -21,7 +21,7 @@ _MAX_WRAPPERS = 3
 
 
 @dataclass
-class Use:
+class IteratorUse:
     """How many items runs have taken from one iterator."""
 
     items: int = 0
@@ -29,17 +29,17 @@ class Use:
     """The iterator, if it allows no weak reference. Keeping it alive stops another object from getting its id."""
 
 
-_USES: dict[int, Use] = {}
+_USES: dict[int, IteratorUse] = {}
 """By the id of the iterator."""
 _LOCK = RLock()
 
 
-def use_of(iterator: Any) -> Use:
+def use_of(iterator: Any) -> IteratorUse:
     """Return the counter of an iterator, to which a source adds what it reads."""
     with _LOCK:
         _forget_unused()
         if (use := _USES.get(id(iterator))) is None:
-            use = _USES[id(iterator)] = Use()
+            use = _USES[id(iterator)] = IteratorUse()
             try:
                 finalizer = finalize(iterator, _USES.pop, id(iterator), None)
                 finalizer.atexit = False
@@ -68,12 +68,12 @@ def _wrapped_by(iterator: Any) -> list[Any]:
     return [part for part in parts if hasattr(type(part), "__next__") or hasattr(type(part), "__anext__")]
 
 
-def _reference_count(use: Use) -> int:
+def _reference_count(use: IteratorUse) -> int:
     return getrefcount(use.kept)
 
 
-_REFERENCES_IF_UNUSED = _reference_count(Use(kept=iter([])))
-"""The reference count of an iterator that only its Use refers to. It is measured, as it depends on Python's version."""
+_REFERENCES_IF_UNUSED = _reference_count(IteratorUse(kept=iter([])))
+"""The reference count of an iterator that only its IteratorUse refers to. It depends on Python's version."""
 
 
 def _forget_unused() -> None:

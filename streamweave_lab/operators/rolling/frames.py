@@ -120,7 +120,7 @@ QUICK_RESULTS = {
 
 
 @dataclass(slots=True)
-class Frame:
+class RollingRows:
     """The recent rows of one key. The *place* of a row is its number, or its event time in microseconds.
 
     For each row, a stack has its values for the bags, its accumulators, and its place. They follow each other in one
@@ -148,7 +148,7 @@ class FrameFunctions:
 
     def __init__(self, folds: Aggregates, extent: Extent) -> None:
         self.folds = {name: _packed_mean(fold) if fold.name == "mean" else fold for name, fold in folds.items()}
-        """The folds, each with a `result` that takes its member of `Frame.seen`."""
+        """The folds, each with a `result` that takes its member of `RollingRows.seen`."""
         self.watches_edge = extent.is_edge_unstated and any(fold.name != "previous" for fold in folds.values())
         self.has_met_edge = False
         """With `watches_edge`: whether a frame has had a row exactly at its start."""
@@ -226,7 +226,7 @@ class FrameFunctions:
     def _noting_edge(self, condition: str) -> str:
         return f"if {condition}: functions.has_met_edge = True" if self.watches_edge else ""
 
-    def size(self, frame: Frame, *, newer_only: bool = False) -> int:
+    def size(self, frame: RollingRows, *, newer_only: bool = False) -> int:
         """Return how many rows a frame has."""
         return (len(frame.newer) + (0 if newer_only else len(frame.older))) // self._width
 

@@ -21,9 +21,9 @@ from streamweave_lab.columns.lookup import vector_of_cells
 from streamweave_lab.columns.vector import EXACT, Array, Vector
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.combining.holding import PAUSE
-from streamweave_lab.operators.combining.waiting_columns import Run
+from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays
 from streamweave_lab.operators.reshaping.base import Row, row_of
-from streamweave_lab.operators.rolling.frames import Frame, Values
+from streamweave_lab.operators.rolling.frames import RollingRows, Values
 from streamweave_lab.operators.rolling.min_rows import counter_name
 from streamweave_lab.operators.rolling.reading import as_objects, values_for_frames
 from streamweave_lab.operators.rolling.scans import Spans, can_scan, scanned
@@ -38,7 +38,7 @@ _MOST_CELLS_PER_ROW = 32
 """Limits the grid of a scan, which is mostly empty if rows come in bursts."""
 
 
-def entries_of(node: Rolling, run: Run) -> list[Entry]:
+def entries_of(node: Rolling, run: RowsWithArrays) -> list[Entry]:
     """Return rows that wait as columns in the form of those that wait as rows."""
     values = values_for_frames(node._frame_folds.values(), run.arrays[3:])
     return list(zip(*(each.tolist() for each in run.arrays[:3]), map(row_of, run.columns), values, strict=True))
@@ -47,7 +47,7 @@ def entries_of(node: Rolling, run: Run) -> list[Entry]:
 class RollingRun:
     """The work on one sorted run of rows, which has all peers of its last row."""
 
-    def __init__(self, node: Rolling, run: Run) -> None:
+    def __init__(self, node: Rolling, run: RowsWithArrays) -> None:
         self._node = node
         self._run = run
         self._seconds, _, self._keys, *self._values = run.arrays
@@ -56,7 +56,7 @@ class RollingRun:
         self._results = {name: np.empty(len(run), object) for name in node._layout.names}
         self._filled = 0
         """How many rows the latest `_adding` has given their results."""
-        self._peers: list[tuple[Values, Frame]] = []
+        self._peers: list[tuple[Values, RollingRows]] = []
         """The rows that were added, and wait for others of their time."""
 
     def sending(self) -> Iterator[None]:
@@ -81,7 +81,7 @@ class RollingRun:
             new = {name: _new_column(name, results[: len(run)]) for name, results in self._results.items()}
             yield from node._sending_columns(with_columns(run.columns, new), run.times())
 
-    def _adding(self, rows: Array, frames: dict[Any, Frame]) -> Iterator[None]:
+    def _adding(self, rows: Array, frames: dict[Any, RollingRows]) -> Iterator[None]:
         """Put these rows through their frames one by one, and note their results."""
         node, peers = self._node, self._peers
         functions, reach, is_by_time = node._functions, node._reach, node._is_by_time
@@ -99,7 +99,7 @@ class RollingRun:
             try:
                 for key, values, time, has_peer in zip(self._keys[some], read, places, have_peers, strict=False):
                     if (frame := frames.get(key)) is None:
-                        frame = frames[key] = Frame(functions.nothing_seen(), [], [])
+                        frame = frames[key] = RollingRows(functions.nothing_seen(), [], [])
                     place = time if is_by_time else frame.place + 1
                     first = place - reach if local_start is None else local_start(place)
                     while not (seen := add(frame, first, place, values, _ROWS_AT_ONCE)):
@@ -129,7 +129,7 @@ class RollingRun:
         for name, column in self._results.items():
             column[rows] = np.fromiter([row[name] for row in results], object, len(rows))
 
-    def _can_scan(self, frames: list[Frame | None]) -> bool:
+    def _can_scan(self, frames: list[RollingRows | None]) -> bool:
         """Return whether scans are exact, and the keys may be taken one by one: no frame will refuse a row."""
         node = self._node
         zeros = node._row_maker.snapshot() or {}  # a sum of 0 gets the type of the sum before it, of whichever key
@@ -169,7 +169,7 @@ class RollingRun:
         if tail - head < _FEWEST_SCANNED or len(stacks) * np.diff(stacks).max() > _MOST_CELLS_PER_ROW * len(rows):
             yield from self._adding(rows[head:], frames)
             return
-        frames_after = {key: Frame(node._functions.nothing_seen(), [], [], place=int(places[tail]) - 1)}
+        frames_after = {key: RollingRows(node._functions.nothing_seen(), [], [], place=int(places[tail]) - 1)}
         yield from self._adding(rows[tail:], frames_after)
         frames.update(frames_after)
         middles = stacks[:-1].repeat(np.diff(stacks))
@@ -186,7 +186,7 @@ class RollingRun:
                 self._results[name][rows[head:][scanned("count", counted, spans) < node._min_rows]] = None
             yield from PAUSE[: len(rows) // 64]
 
-    def _stacks(self, frame: Frame, places: Array, starts: Array, head: int) -> Array:
+    def _stacks(self, frame: RollingRows, places: Array, starts: Array, head: int) -> Array:
         """Return `Spans.stacks` for rows of which `head` were added to a frame; none if that still has earlier rows."""
         functions = self._node._functions
         if functions.size(frame) >= head:

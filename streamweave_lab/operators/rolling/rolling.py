@@ -5,8 +5,8 @@ A row goes through three stages:
 1. `on_batch` reads its key and its values. So a bad row fails as it arrives, and settings hold from their barrier on.
 2. It waits until the frontier has passed it. Rows that arrive in order wait in the queue `_in_line`, and the others in
    the heap `_overtaken`, which is slower. The last row in line is later than all rows in the heap.
-3. `_roll_some` adds it to the `Frame` of its key. It stays in `_added` until its *peers*, the rows of the same event
-   time, were added too. Then it leaves.
+3. `_roll_some` adds it to the `RollingRows` of its key. It stays in `_added` until its *peers*, the rows of the same
+   event time, were added too. Then it leaves.
 
 In each stage it is an `Entry`. A row without event time has the time minus infinity, so it never waits.
 Batches of columns go through the same stages in `reading.py`, `SortingNode` and `on_columns.py`.
@@ -48,7 +48,7 @@ from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, keyed
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.reshaping.base import Row, row_of
 from streamweave_lab.operators.rolling.extent import Closed, Extent
-from streamweave_lab.operators.rolling.frames import Frame, FrameFunctions, Values, column_of
+from streamweave_lab.operators.rolling.frames import FrameFunctions, RollingRows, Values, column_of
 from streamweave_lab.operators.rolling.min_rows import checked_min_rows, counters_of, row_maker
 from streamweave_lab.operators.values.copies import returns_copy
 from streamweave_lab.operators.values.restoring import own_state, used_up
@@ -60,7 +60,7 @@ from streamweave_lab.operators.windows.folds.with_settings import bound_fold
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
-    from streamweave_lab.operators.combining.waiting_columns import Run, WaitingColumns
+    from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays, WaitingColumns
 
 Entry = tuple[float, int, Any, Row, Values]
 """The event time, arrival number, key, fields and values of a row."""
@@ -215,7 +215,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
     def opened(self) -> None:
         """Start without rows."""
         super().opened()
-        self._frames: dict[Any, Frame] = self._keep_by_key({}, Frame.saved)
+        self._frames: dict[Any, RollingRows] = self._keep_by_key({}, RollingRows.saved)
         self._in_line: deque[Entry] = deque()
         self._overtaken: list[Entry] = []
         self._added: deque[tuple[Entry, Values]] = deque()
@@ -351,7 +351,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
                 try:
                     frame = frames[key]
                 except KeyError:
-                    frame = frames[key] = Frame(self._functions.nothing_seen(), [], [])
+                    frame = frames[key] = RollingRows(self._functions.nothing_seen(), [], [])
                 if touch is not None:
                     touch(key)
                 try:
@@ -385,7 +385,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
             return min(self._overtaken[0][0], self._in_line[0][0])
         return self._in_line[0][0] if self._in_line else inf
 
-    def _with_peers(self, seen: Values, frame: Frame) -> Values:
+    def _with_peers(self, seen: Values, frame: RollingRows) -> Values:
         """Return what a frame has seen by now, but with the previous values of the row that had `seen`."""
         if seen is frame.seen:
             return seen
@@ -458,10 +458,10 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
         if self._key_expiry:
             self._note_keys_in_use(zip(times.seconds.tolist() if times else repeat(-inf), count(), keys, strict=False))
 
-    def _hold_as_rows(self, run: Run) -> None:
+    def _hold_as_rows(self, run: RowsWithArrays) -> None:
         self._line_up(self._entries_of(run), are_sorted=True)
 
-    def _entries_of(self, run: Run) -> list[Entry]:
+    def _entries_of(self, run: RowsWithArrays) -> list[Entry]:
         from streamweave_lab.operators.rolling.on_columns import entries_of  # it imports NumPy
 
         return entries_of(self, run)
@@ -469,7 +469,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
     def _has_row_before(self, time: float) -> bool:
         return bool(self._added) or self._next_time() < time
 
-    def _sending_run(self, run: Run) -> Iterator[None]:
+    def _sending_run(self, run: RowsWithArrays) -> Iterator[None]:
         from streamweave_lab.operators.rolling.on_columns import RollingRun  # it imports NumPy
 
         return RollingRun(self, run).sending()
@@ -510,7 +510,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
     def restore(self, state: Any) -> None:
         """Continue from a snapshot. Its frames and rows change in place."""
         state = own_state(state)
-        self._frames.update((key, Frame(*saved)) for key, saved in used_up(self._load_key_ages(state["frames"])))
+        self._frames.update((key, RollingRows(*saved)) for key, saved in used_up(self._load_key_ages(state["frames"])))
         self._in_line.extend(sorted(state["waiting"]))
         self._note_keys_in_use(self._in_line)
         self._added.extend(state["added"])
@@ -537,7 +537,7 @@ class Rolling(Step[Any, dict[str, Any]], ExpiringNode, SortingNode, TakesSetting
             for shard in deal.shards
         }
 
-    def _describe_stored(self, stored: Frame) -> Held:
+    def _describe_stored(self, stored: RollingRows) -> Held:
         """Describe a frame by the aggregates of its newest row, for users who inspect the state."""
         return so_far(self._fold, stored.seen[: len(self._folds)])._replace(items=self._functions.size(stored))
 

@@ -1,4 +1,4 @@
-"""Calculate the aggregates of many consecutive rows of one key with NumPy, rounded exactly as a `Frame` rounds them.
+"""Calculate the aggregates of many consecutive rows of one key with NumPy, rounded exactly as in `RollingRows`.
 
 The rows that a frame turns over together are a *stack* here. The result for a row is the merge of two parts: the end of
 the stack before its own, merged backwards, and its own stack up to itself, merged forwards. Both are running merges

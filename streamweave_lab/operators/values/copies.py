@@ -4,12 +4,13 @@ A snapshot is encoded later, in a thread, and kept for restarts, while its node 
 values. So the engine copies every snapshot, whatever the node has copied already. Immutable values are shared.
 
 Unlike `deepcopy`, the copier works within a budget of `PIECE` entries. It first tries to copy a value at once, and
-raises TooLargeError when the budget runs out. A snapshot is then copied in pieces, by a generator that yields between
+raises OverBudgetError when the budget runs out. A snapshot is then copied in pieces, by a generator that yields between
 them so that the run can go on. For a value that is sent, `sent_copies.py` sets the budget.
 
-A `Shape` says how to copy a type: `parts` takes a value apart, `build` makes one of other parts, and `shallow` copies
-it with the same parts. `shallow` is None for immutable types. `is_data` is False for objects of ordinary classes, which
-may stand for something such as a connection. Types without a shape are "opaque", and go through `deepcopy`.
+A `ValueShape` says how to copy a type: `parts` takes a value apart, `build` makes one of other parts, and `shallow`
+copies it with the same parts. `shallow` is None for immutable types. `is_data` is False for objects of ordinary
+classes, which may stand for something such as a connection. Types without a shape are "opaque", and go through
+`deepcopy`.
 """
 
 from __future__ import annotations
@@ -25,9 +26,9 @@ from operator import is_
 from typing import Any, Literal, TypeVar, cast
 
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.keyed.table import HasTables, Table
+from streamweave_lab.operators.keyed.table import HasTables, StateTable
 from streamweave_lab.operators.values.imprints import Imprint, is_handle
-from streamweave_lab.operators.values.value_shapes import DICTS, SCALARS, Shape, opaque_size, shape_of
+from streamweave_lab.operators.values.value_shapes import DICTS, SCALARS, ValueShape, opaque_size, shape_of
 
 T = TypeVar("T")
 N = TypeVar("N", bound=Node)
@@ -47,16 +48,16 @@ _only_scalars = SCALARS.issuperset
 _only_tuples_and_scalars = (SCALARS | {tuple}).issuperset
 
 
-class TooLargeError(Exception):
+class OverBudgetError(Exception):
     """A value cannot be copied within the budget."""
 
 
 def copying_state(
-    state: T, tables: Iterable[Table] = (), marks: dict[int, Any] | None = None
+    state: T, tables: Iterable[StateTable] = (), marks: dict[int, Any] | None = None
 ) -> Generator[None, None, T]:
     """Return a copy of `state`, and yield after each piece of the work. A small state needs no pause.
 
-    `tables` are the Table objects (a node's data by key) inside `state`. The copy has their entries as plain data.
+    `tables` are the StateTable objects (a node's data by key) inside `state`. The copy has their entries as plain data.
     `marks` maps the id of an object to what the copy has in its place. The engine uses this for a table that it has
     stored separately, and puts a reference there.
     """
@@ -93,7 +94,7 @@ def at_once(work: Generator[None, None, T]) -> T:
 
 def copy_data(value: Any) -> Any:
     """Return a copy of the data in `value`, without objects of ordinary classes; a large value itself."""
-    with suppress(TooLargeError):
+    with suppress(OverBudgetError):
         return Copier("data", PIECE).at_once(value)
     return value
 
@@ -122,7 +123,7 @@ def copying_snapshot(node: Node, marks: dict[int, Any] | None = None) -> Generat
     return (yield from copying_state(state, tables, marks))
 
 
-def _tables_of(node: Node) -> Iterable[Table]:
+def _tables_of(node: Node) -> Iterable[StateTable]:
     return node._state_tables() if isinstance(node, HasTables) else ()
 
 
@@ -153,7 +154,7 @@ class Copier:
         """The ids of the values that `in_pieces` has begun, to notice one that contains itself."""
 
     def at_once(self, value: Any) -> Any:
-        """Return a copy without a pause. Raises: TooLargeError if the remaining budget is too small."""
+        """Return a copy without a pause. Raises: OverBudgetError if the remaining budget is too small."""
         if (copied := self.copies.get(id(value))) is not None:
             return copied
         kind: Any = type(value)
@@ -167,7 +168,7 @@ class Copier:
         parts = shape.parts(value)
         self.budget -= _NESTED_COST + len(parts)
         if self.budget < 0:
-            raise TooLargeError
+            raise OverBudgetError
         # The closer check for nested tuples pays off only if there are many parts.
         if _only_scalars(map(type, parts)) or (len(parts) > _NESTED_COST and self._are_immutable(parts)):
             copied = shape.shallow(value) if shape.shallow else value
@@ -190,7 +191,7 @@ class Copier:
     def in_pieces(self, value: Any) -> Generator[None, None, Any]:
         """Return a copy of a value of any size. Raises: RecursionError if it contains itself."""
         self.budget = PIECE
-        with suppress(TooLargeError):
+        with suppress(OverBudgetError):
             return self.at_once(value)
         if id(value) in self._in_progress:
             raise RecursionError
@@ -252,7 +253,7 @@ class Copier:
                 try:
                     copies.append(self.at_once(value))
                     continue
-                except TooLargeError:
+                except OverBudgetError:
                     pass
             yield
             copies.append((yield from self.in_pieces(value)))
@@ -285,7 +286,7 @@ class Copier:
         if size is None:  # it is not known to be plain data
             return self._copy_by_imprint(value) if self._purpose == "sent" else value
         if self.budget < 0:
-            raise TooLargeError
+            raise OverBudgetError
         copied = _deepcopy_or_pickle(value, self.copies)
         return self._copy_by_imprint(value) if copied is value else copied
 
@@ -294,7 +295,7 @@ class Copier:
         imprint = Imprint(value, max_work=self.budget * _WORK_PER_ENTRY, for_copies=True)
         self.budget -= imprint.work // _WORK_PER_ENTRY
         if not imprint.is_complete:
-            raise TooLargeError
+            raise OverBudgetError
         copied = imprint.copy(otherwise=imprint)
         if copied is imprint:
             self.uncopied.append(value)
@@ -308,7 +309,7 @@ class Copier:
         return copied
 
 
-def _rebuilt(shape: Shape, value: Any, parts: Iterable[Any], copies: list[Any]) -> Any:
+def _rebuilt(shape: ValueShape, value: Any, parts: Iterable[Any], copies: list[Any]) -> Any:
     """Return `value` with `copies` as its parts; the value itself if it is immutable and no part needed a copy."""
     if shape.shallow is None and all(map(is_, copies, parts)):
         return value

@@ -82,7 +82,7 @@ class Imprint:
         """The parts that are recorded by their identity, by id."""
         self.is_complete = False
         with suppress(Exception):  # the value is too large, or nested too deeply
-            (_SharingPickler if shared else _Pickler)(self).dump(value)
+            (_SharingPickler if shared else _ImprintPickler)(self).dump(value)
             self.is_complete = True
         if self._room < 0 or not self.is_complete:
             self._chunks.clear()
@@ -94,7 +94,7 @@ class Imprint:
 
     def copy(self, otherwise: Any) -> Any:
         """Return a new value like the recorded one; `otherwise` if none can be made."""
-        unpickler = _Unpickler(BytesIO(self.as_bytes()))
+        unpickler = _ImprintUnpickler(BytesIO(self.as_bytes()))
         unpickler.handles = self.handles
         with suppress(Exception):  # the pickle was not kept, or a class cannot read its own
             return unpickler.load()
@@ -156,7 +156,7 @@ def _handle(_id: int) -> None:
     """Stand in a pickle for the function that finds a handle by its id."""
 
 
-class _Pickler(pickle.Pickler):
+class _ImprintPickler(pickle.Pickler):
     def __init__(self, imprint: Imprint) -> None:
         super().__init__(imprint, protocol=5)  # which passes an array on without copying it
         self.imprint = imprint
@@ -173,7 +173,7 @@ class _Pickler(pickle.Pickler):
         return _handle, (id(value),)
 
 
-class _SharingPickler(_Pickler):
+class _SharingPickler(_ImprintPickler):
     """Also leaves out shared parts. That is slower, because pickle then asks about every value."""
 
     def persistent_id(self, value: Any) -> int | None:
@@ -183,7 +183,7 @@ class _SharingPickler(_Pickler):
         return id(value)
 
 
-class _Unpickler(pickle.Unpickler):
+class _ImprintUnpickler(pickle.Unpickler):
     handles: dict[int, Any]
 
     def persistent_load(self, handle_id: int) -> Any:

@@ -20,7 +20,7 @@ from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from streamweave_lab.graph.items.copying import copy_containers
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.values.copies import PIECE, Copier, TooLargeError, copy_state
+from streamweave_lab.operators.values.copies import PIECE, Copier, OverBudgetError, copy_state
 from streamweave_lab.operators.values.imprints import Imprint, is_handle
 from streamweave_lab.operators.values.value_shapes import SCALARS, shape_of
 
@@ -95,7 +95,7 @@ class SentCopies:
         copier.copies[id(unchanged)] = unchanged
         try:
             copied = copier.with_cycles(value)
-        except TooLargeError:
+        except OverBudgetError:
             return self._without_credit(value, kept)
         self._credit = copier.budget
         for part in copier.uncopied:

@@ -1,7 +1,7 @@
 """Tabular: the mixin that lets a sink or keyed node show what it holds as a table, a chart or a DataFrame.
 
 A user calls `run["name"].table()`, `.plot()` or `.to_pandas()`. The methods here only forward to the code that makes
-these. That code must know the node's run, so `run["name"]` calls `from_run`, which gives the node an `Origin`. The
+these. That code must know the node's run, so `run["name"]` calls `from_run`, which gives the node a `NodeOrigin`. The
 node that was put into the graph (the "drawing") has none, and holds nothing.
 
 An "attached" run is one in another process, reached with `sw.attach`; its rows come through `Remote`. A graph's
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from streamweave_lab.config.secrets import Secrets
     from streamweave_lab.graph.items.redaction import Redact
-    from streamweave_lab.views.types import Chart, Table
+    from streamweave_lab.views.types import Chart, NodeTable
 
 N = TypeVar("N")
 
@@ -67,7 +67,7 @@ class Remote(Protocol):
 
 
 @dataclass(frozen=True)
-class Origin:
+class NodeOrigin:
     """The run that a node came from, and its rules for showing items. The node may outlive the run."""
 
     run: ref[Any]
@@ -100,11 +100,11 @@ class Origin:
 class Tabular:
     """A node that a notebook shows as a table."""
 
-    _table_origin: Origin | None = None
+    _table_origin: NodeOrigin | None = None
 
     def table(
         self, *, sort: str | None = None, descending: bool = False, bars: str | None = None, rows: int = ROWS
-    ) -> Table:
+    ) -> NodeTable:
         """Return what this node holds as a table for a notebook. It follows the run while you look at it.
 
             run["board"].table(sort="delay", descending=True, bars="delay")
@@ -226,9 +226,9 @@ def from_run(
     copied: bool = False,
     parts: Sequence[N] = (),
 ) -> N:
-    """Give a Tabular node the Origin that ties its tables and charts to `run`, and return the node.
+    """Give a Tabular node the NodeOrigin that ties its tables and charts to `run`, and return the node.
 
-    `copied` and `parts` are as in `Origin`. `trouble` is called only if a new Origin is needed.
+    `copied` and `parts` are as in `NodeOrigin`. `trouble` is called only if a new NodeOrigin is needed.
     """
     if not isinstance(node, Tabular):
         return node
@@ -239,7 +239,7 @@ def from_run(
         resent = any(facts_of(each).resends for each in nodes_before(run.graph, cast(Any, node).name))
         is_keyed_on_shards = len(parts) > 1 and hasattr(node, "_state_views")  # nodes with state by key have it
         shard_nodes = parts if is_keyed_on_shards else ()
-        node._table_origin = Origin(
+        node._table_origin = NodeOrigin(
             ref(run), run.graph.redact, secrets, copied, trouble(), columns, resent, parts=shard_nodes
         )
     return node

@@ -1,7 +1,7 @@
 """How each type of value is taken apart and put together again, in order to copy it or to estimate its size.
 
 `copies.py` copies a node's state in small steps, which `deepcopy` cannot do. For that, `shape_of(type)` returns a
-`Shape`: three functions that list the parts of a value, rebuild it from copied parts, and copy it shallowly.
+`ValueShape`: three functions that list the parts of a value, rebuild it from copied parts, and copy it shallowly.
 Containers, named tuples, dataclasses, msgspec and pydantic models and plain classes have one. Types with their own
 rules for copying, such as NumPy arrays, have none and are called "opaque".
 """
@@ -40,7 +40,7 @@ _UNSET = object()
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
+class ValueShape:
     """How to copy the values of one type."""
 
     parts: Callable[[Any], Collection[Any]]
@@ -63,20 +63,20 @@ def _dict_with(value: Any, parts: list[Any]) -> Any:
     return rebuilt
 
 
-_IMMUTABLE = Shape(lambda _: (), lambda value, _: value, None)
-_SHAPES: dict[type, Shape] = {
-    list: Shape(_itself, lambda _, parts: parts, list.copy),
-    tuple: Shape(_itself, lambda _, parts: tuple(parts), None),
-    set: Shape(_itself, lambda _, parts: set(parts), set.copy),
-    frozenset: Shape(_itself, lambda _, parts: frozenset(parts), None),
-    deque: Shape(_itself, lambda value, parts: deque(parts, value.maxlen), deque.copy),
+_IMMUTABLE = ValueShape(lambda _: (), lambda value, _: value, None)
+_SHAPES: dict[type, ValueShape] = {
+    list: ValueShape(_itself, lambda _, parts: parts, list.copy),
+    tuple: ValueShape(_itself, lambda _, parts: tuple(parts), None),
+    set: ValueShape(_itself, lambda _, parts: set(parts), set.copy),
+    frozenset: ValueShape(_itself, lambda _, parts: frozenset(parts), None),
+    deque: ValueShape(_itself, lambda value, parts: deque(parts, value.maxlen), deque.copy),
     object: _IMMUTABLE,
-    **{kind: Shape(kind.values, _dict_with, kind.copy) for kind in DICTS},  # type: ignore[attr-defined]  # dicts
+    **{kind: ValueShape(kind.values, _dict_with, kind.copy) for kind in DICTS},  # type: ignore[attr-defined]  # dicts
 }
 
 
 @lru_cache(maxsize=1024)
-def shape_of(kind: Any) -> Shape | None:
+def shape_of(kind: Any) -> ValueShape | None:
     """Return the shape of a type; None if only the type itself knows how to copy its values."""
     if kind in _SHAPES:
         return _SHAPES[kind]
@@ -84,7 +84,7 @@ def shape_of(kind: Any) -> Shape | None:
     if issubclass(kind, _IMMUTABLE_BASES) or is_numpy_number:
         return _IMMUTABLE
     if issubclass(kind, tuple) and hasattr(kind, "_fields"):  # a named tuple
-        return Shape(_itself, partial(_named_tuple_with, kind), None)
+        return ValueShape(_itself, partial(_named_tuple_with, kind), None)
     if hasattr(kind, "__struct_fields__"):  # a msgspec Struct
         return _object_shape(kind, copy, is_frozen=kind.__struct_config__.frozen)
     if hasattr(kind, "__pydantic_fields_set__"):  # a pydantic model
@@ -127,7 +127,9 @@ def _empty_like(value: Any) -> Any:
     return object.__new__(type(value))
 
 
-def _object_shape(kind: type, new: Callable[[Any], Any], *, is_frozen: bool = False, is_data: bool = True) -> Shape:
+def _object_shape(
+    kind: type, new: Callable[[Any], Any], *, is_frozen: bool = False, is_data: bool = True
+) -> ValueShape:
     """Return the shape of objects that consist of their attributes: first their slots, then their `__dict__`.
 
     `new(value)` makes the object that gets the attributes. No `__init__` and no validator is called.
@@ -161,7 +163,7 @@ def _object_shape(kind: type, new: Callable[[Any], Any], *, is_frozen: bool = Fa
         rebuilt.__dict__.update(value.__dict__)
         return rebuilt
 
-    return Shape(parts, build, None if is_frozen else shallow, is_data)
+    return ValueShape(parts, build, None if is_frozen else shallow, is_data)
 
 
 _WEIGHT_OF_ENTRY = 8

@@ -29,7 +29,7 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.graph.checks.versions.declared import SendsVersions, Versions
-from streamweave_lab.graph.facts import Facts, Read, State
+from streamweave_lab.graph.facts import Facts, Read, StateFacts
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.settings import Bind, TakesSettings, settings_of
 from streamweave_lab.graph.fields.uses import Use
@@ -40,7 +40,7 @@ from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, dealt_ages
-from streamweave_lab.operators.keyed.table import Table
+from streamweave_lab.operators.keyed.table import StateTable
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.copies import copy_state, returns_copy
 from streamweave_lab.operators.values.exact_time import last_instant
@@ -366,7 +366,7 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Se
             owed=self._results_owed,
             counters={"partly_late": lambda: self.partly_late},
             traits=("makes windows",),
-            state=State(
+            state=StateFacts(
                 lambda: self._state.entry_count(),
                 "pane" if isinstance(self._size, Tumbling | Sliding) else "key",
                 _CLOSE_BY_TIME
@@ -561,7 +561,7 @@ class Window(Step[I_contra, O_co], ExpiringNode, TakesColumns, TakesSettings, Se
     def _state_views(self) -> Iterable[StateView]:
         return self._state.state_views()
 
-    def _state_tables(self) -> Sequence[Table]:
+    def _state_tables(self) -> Sequence[StateTable]:
         deque(self._state.unpacking(), maxlen=0)
         memory = self._state.key_memory  # about keys without panes: their closed sessions, or what `empty_for` needs
         tables = self._state.tables() if memory is None else [*self._state.tables(), memory.table]

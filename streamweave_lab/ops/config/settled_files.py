@@ -29,7 +29,7 @@ POLL_SECONDS = 0.2
 
 
 @dataclass(frozen=True)
-class Content:
+class FileSummary:
     """A summary of one file at one moment. The text itself is not kept, because it may be a secret."""
 
     digest: bytes | None = None
@@ -42,7 +42,7 @@ class Content:
     """The settings in the file, by dotted name; None for a secret, and for a file that cannot be parsed."""
 
 
-Contents = tuple[Content, ...]
+Contents = tuple[FileSummary, ...]
 
 
 def read_contents(files: Sequence[Path], known: Contents | None = None) -> Contents:
@@ -51,7 +51,7 @@ def read_contents(files: Sequence[Path], known: Contents | None = None) -> Conte
     Unchanged files are not parsed again if their contents are `known`.
     """
     if known is None or len(known) != len(files):
-        known = (Content(),) * len(files)
+        known = (FileSummary(),) * len(files)
     return tuple(
         _read_content(path, before, is_secret=number > 0)
         for number, (path, before) in enumerate(zip(files, known, strict=True))
@@ -96,7 +96,7 @@ def _seconds_to_settle(files: tuple[Path, ...], before: Contents | None, now: Co
     return SETTLE_SECONDS
 
 
-def _looks_incomplete(before: Content, now: Content, *, is_configuration: bool) -> bool:
+def _looks_incomplete(before: FileSummary, now: FileSummary, *, is_configuration: bool) -> bool:
     if now.empty or (before.ends_with_line_break and not now.ends_with_line_break):
         return True
     if not is_configuration:
@@ -107,16 +107,16 @@ def _looks_incomplete(before: Content, now: Content, *, is_configuration: bool) 
     return bool(lost_settings)
 
 
-def _read_content(path: Path, before: Content, *, is_secret: bool) -> Content:
+def _read_content(path: Path, before: FileSummary, *, is_secret: bool) -> FileSummary:
     try:
         stat, text = path.stat(), path.read_bytes()
     except OSError:
-        return Content()
+        return FileSummary()
     digest = sha256(text).digest()
     write_stamp = (stat.st_ino, stat.st_mtime_ns, stat.st_size)
     if digest == before.digest:
         return replace(before, write_stamp=write_stamp)
-    return Content(
+    return FileSummary(
         digest,
         write_stamp,
         empty=not text.strip(),

@@ -19,7 +19,7 @@ from streamweave_lab.config.aliases import fields_of
 from streamweave_lab.config.fields import Leaf, leaves, section
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.sources import variable_of
-from streamweave_lab.connector_base.server import Server
+from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.cut_short import cut_short_by_drain, is_known_to_end
 from streamweave_lab.graph.facts import facts_of
@@ -227,7 +227,7 @@ def _section_name(dotted_name: str) -> str:
 
 def _secrets_of_servers(model: type[BaseModel], prefix: str = "") -> Iterator[str]:
     """Yield the dotted names of the optional secrets of all servers in a configuration."""
-    if issubclass(model, Server):
+    if issubclass(model, ServerSettings):
         yield from (leaf.name for leaf in leaves(model, prefix) if leaf.secret and not leaf.info.is_required())
         return
     for name, info in fields_of(model).items():

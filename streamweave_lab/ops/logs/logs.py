@@ -2,7 +2,8 @@
 
 An event is something that happens to a run, such as "node.failed". A Log observes the events of all runs in this
 process. On the thread of the run, it filters them by level and holds back frequent repetitions (RepeatLimiter). It
-then queues them for a Writer, whose own thread formats them and writes them to the *sink*: a file, stream or function.
+then queues them for a LogWriter, whose own thread formats them and writes them to the *sink*: a file, stream or
+function.
 
 *Items* are the user's data that flows through a run. They may be private, so a log has them only on request.
 """
@@ -25,7 +26,7 @@ from streamweave_lab.engine.events.event_log import observe_all
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.logs.journal import for_journal
-from streamweave_lab.ops.logs.records import PROFILES, Record, RepeatLimiter, current_trace, fields
+from streamweave_lab.ops.logs.records import PROFILES, RepeatLimiter, WaitingEvent, current_trace, fields
 from streamweave_lab.ops.logs.settings import (
     LEVELS,
     VARIABLE,
@@ -36,7 +37,7 @@ from streamweave_lab.ops.logs.settings import (
     parse_settings,
 )
 from streamweave_lab.ops.logs.sinks import Sink, Stream, open_sink
-from streamweave_lab.ops.logs.writer import ROOM, Writer
+from streamweave_lab.ops.logs.writer import ROOM, LogWriter
 from streamweave_lab.platforms.hosts import in_kernel
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import EventStatus
@@ -116,7 +117,7 @@ class Log:
         self._limiter = RepeatLimiter()
         self._lock = Lock()  # guards the limiter
         self._sink = open_sink(sink)
-        self._writer: Writer[Record] = Writer(
+        self._writer: LogWriter[WaitingEvent] = LogWriter(
             self._sink.name,
             write=self._write,
             make_loss_record=_loss_record,
@@ -197,7 +198,7 @@ class Log:
             if _RANK_BY_LEVEL[event.level] < self._lowest_rank:
                 return
             record = self._limiter.admit(
-                Record(graph, event, at, suppressed=event.suppressed or 0, trace=current_trace())
+                WaitingEvent(graph, event, at, suppressed=event.suppressed or 0, trace=current_trace())
             )
             if record is not None:
                 self._writer.put(record)
@@ -209,13 +210,13 @@ class Log:
         if settings is not None:
             self.level = settings.level
 
-    def _put_all(self, records: list[Record]) -> None:
+    def _put_all(self, records: list[WaitingEvent]) -> None:
         for record in records:
             self._writer.put(record)
 
     # --- On the writer's thread ---
 
-    def _write(self, record: Record) -> None:
+    def _write(self, record: WaitingEvent) -> None:
         line = json.dumps(self._rename_fields(fields(record, items=self._writes_items)), default=repr)
         self._sink.write(for_journal(line, record.event.level) if self.sink is sys.stderr else line)
 
@@ -225,11 +226,11 @@ class Log:
             self._put_all(self._limiter.take_due(SYSTEM_CLOCK.wall()))
 
 
-def _loss_record(lines: int) -> Record:
+def _loss_record(lines: int) -> WaitingEvent:
     """Return the record that stands in the log where so many lines are missing."""
     message = f"{how_many(lines, 'line')} missing here: there was no room, or the sink refused"
     event = EventStatus(at=SYSTEM_CLOCK.wall(), event="log.lines_lost", level="warning", message=message)
-    return Record(None, event, event.at, lost=lines)
+    return WaitingEvent(None, event, event.at, lost=lines)
 
 
 def from_environment(

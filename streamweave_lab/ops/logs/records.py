@@ -1,7 +1,7 @@
 """Turn the events of runs into the fields of log lines, and hold back events that repeat often.
 
-A Log wraps each event in a Record and passes it through a RepeatLimiter. Then `fields` makes a dictionary of it, and a
-function of PROFILES renames the keys for the chosen log schema.
+A Log wraps each event in a WaitingEvent and passes it through a RepeatLimiter. Then `fields` makes a dictionary of it,
+and a function of PROFILES renames the keys for the chosen log schema.
 
 *Items* are the user's data that flows through a run, and may be private. The text of an error often quotes the item
 that caused it. So unless a log was opened with `items`, messages name only the type of an error. The package's
@@ -50,7 +50,7 @@ Key = tuple[str | None, str, str | None, str | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class WaitingEvent:
     """An event that waits to be written, with the facts that must be captured at its time and on its thread."""
 
     graph: str | None
@@ -71,7 +71,7 @@ class Record:
         return (self.graph, self.event.event, self.event.node, self.event.port)
 
 
-def fields(record: Record, *, items: bool) -> Fields:
+def fields(record: WaitingEvent, *, items: bool) -> Fields:
     """Return the fields that have a value, in their documented order.
 
     The item, and texts that may quote it, are included only with `items`.
@@ -291,7 +291,7 @@ class _Period:
     """Wall time, in seconds."""
     passed: int = 1
     suppressed: int = 0
-    last_suppressed: Record | None = None
+    last_suppressed: WaitingEvent | None = None
 
 
 class RepeatLimiter:
@@ -305,7 +305,7 @@ class RepeatLimiter:
         self._seconds = seconds
         self._periods: dict[Key, _Period] = {}
 
-    def admit(self, record: Record) -> Record | None:
+    def admit(self, record: WaitingEvent) -> WaitingEvent | None:
         """Return the record, with the number of those held back before it; None if it is held back itself.
 
         A record may arrive with a count of events that the engine has suppressed. These are counted too.
@@ -324,18 +324,18 @@ class RepeatLimiter:
         period.last_suppressed = record
         return None
 
-    def take_pending(self, graph: str | None) -> list[Record]:
+    def take_pending(self, graph: str | None) -> list[WaitingEvent]:
         """End all periods of `graph`, or with None of all graphs. Return the last held-back record of each."""
         return self._end_periods([key for key in self._periods if not graph or key[0] == graph])
 
-    def take_due(self, now: float) -> list[Record]:
+    def take_due(self, now: float) -> list[WaitingEvent]:
         """End the periods that are over at wall time `now`. Return the last held-back record of each."""
         return self._end_periods([key for key, period in self._periods.items() if self._is_over(period, now)])
 
     def _is_over(self, period: _Period, now: float) -> bool:
         return abs(now - period.began_at) >= self._seconds  # abs, because the wall clock may be set back
 
-    def _end_periods(self, keys: Iterable[Key]) -> list[Record]:
+    def _end_periods(self, keys: Iterable[Key]) -> list[WaitingEvent]:
         records = []
         for key in keys:
             period = self._periods.pop(key)

@@ -26,7 +26,7 @@ IDLE_SECONDS = 10.0
 """Seconds without a record after which `on_idle` is called."""
 
 
-class Writer(Generic[T]):
+class LogWriter(Generic[T]):
     """Calls `write` with each record, on a thread of its own. `write` may block or raise.
 
     `name` names the destination in messages. `make_loss_record(n)` returns a record that says that n records were lost.

@@ -36,7 +36,7 @@ with needing("run.export()", "otel"):
     from opentelemetry.sdk.resources import OTELResourceDetector, Resource
 
     from streamweave_lab.ops.metrics.otel_histograms import Histograms
-    from streamweave_lab.ops.metrics.otlp import Collector, Pushed, Target, switched_off, target
+    from streamweave_lab.ops.metrics.otlp import Collector, CollectorAddress, Pushed, switched_off, target
 
 LAST_SECONDS = 3.0
 """The longest time that the end of a process waits for the last push."""
@@ -91,7 +91,7 @@ class Export:
     """
 
     def __init__(
-        self, run: BaseRun, to: Target, headers: Mapping[str, str] | None, every: float | None, limit: int
+        self, run: BaseRun, to: CollectorAddress, headers: Mapping[str, str] | None, every: float | None, limit: int
     ) -> None:
         self.run = run
         self.endpoint = to.shown

@@ -40,7 +40,7 @@ _PROTOCOL = "http/protobuf"
 
 
 @dataclass(frozen=True)
-class Target:
+class CollectorAddress:
     """The address of a collector, which may hold a secret, and the address that may be shown."""
 
     url: str
@@ -50,7 +50,7 @@ class Target:
         return f"Target({self.shown!r})"
 
 
-def target(endpoint: str | None, environ: Mapping[str, str] = os.environ) -> Target:
+def target(endpoint: str | None, environ: Mapping[str, str] = os.environ) -> CollectorAddress:
     """Return where to send metrics: `endpoint`, or what the environment says, or port 4318 of this machine.
 
     The variables are OTEL_EXPORTER_OTLP_METRICS_ENDPOINT and OTEL_EXPORTER_OTLP_ENDPOINT. An `endpoint` without a path
@@ -70,7 +70,7 @@ def target(endpoint: str | None, environ: Mapping[str, str] = os.environ) -> Tar
         raise ValueError(f"{_without_secrets(url)!r} is not the address of a collector, such as {_DEFAULT_ENDPOINT!r}")
     if endpoint and parts.path in ("", "/"):  # the variable for metrics is used as it is
         url = urlunsplit(parts._replace(path=_METRICS_PATH))
-    return Target(url, _without_secrets(url))
+    return CollectorAddress(url, _without_secrets(url))
 
 
 def switched_off(environ: Mapping[str, str] = os.environ) -> str | None:
@@ -121,14 +121,18 @@ class Collector(OTLPMetricExporter):
     """Sends metrics to one collector, and calls `on_result` after each attempt."""
 
     def __init__(
-        self, to: Target, headers: Mapping[str, str] | None, on_result: Callable[[Pushed], None], **settings: Any
+        self,
+        to: CollectorAddress,
+        headers: Mapping[str, str] | None,
+        on_result: Callable[[Pushed], None],
+        **settings: Any,
     ) -> None:
         session = _session()
         session.hooks["response"].append(self._on_response)
         super().__init__(endpoint=to.url, headers=headers, session=session, **settings)
         self._target = to
         self._on_result = on_result
-        self._answer = Answer()
+        self._answer = CollectorAnswer()
         """The last response of the present attempt; empty if there was none."""
         self._paused_until = 0.0
         """The monotonic time until which the collector has asked for no requests."""
@@ -142,7 +146,7 @@ class Collector(OTLPMetricExporter):
             problem = f"{self._target.shown} did not take the metrics: it asked for a pause of {pause_left:.0f} s"
             self._on_result(Pushed(problem))
             return MetricExportResult.FAILURE
-        self._answer = Answer()
+        self._answer = CollectorAnswer()
         with _captured_log_messages() as messages:
             try:
                 result = super().export(metrics_data, timeout_millis, **kwargs)
@@ -238,7 +242,7 @@ _LONGEST_QUOTE = 200
 
 
 @dataclass(frozen=True)
-class Answer:
+class CollectorAnswer:
     """The meaning of one HTTP response of a collector."""
 
     problem: str = ""
@@ -251,27 +255,27 @@ class Answer:
     """Seconds for which the collector wants no further request."""
 
 
-def read_answer(status: int, headers: Mapping[str, str], body: bytes) -> Answer:
+def read_answer(status: int, headers: Mapping[str, str], body: bytes) -> CollectorAnswer:
     """Return the meaning of a response with this HTTP status, headers and body."""
     if 300 <= status < 400:
         location = headers.get("location", "").partition("?")[0] or "another address"
-        return Answer(
+        return CollectorAnswer(
             f"it redirects to {location}, which may be a login page; give the address of the collector itself"
         )
     if status >= 400:
         seconds = min(retry_after(headers), LONGEST_PAUSE) if status in _THROTTLING_STATUSES else 0.0
         pause = f"it asks for a pause of {seconds:.0f} s" if seconds else ""
-        return Answer("; ".join(filter(None, (_refusal_text(headers, body), pause))), pause=seconds)
+        return CollectorAnswer("; ".join(filter(None, (_refusal_text(headers, body), pause))), pause=seconds)
     is_page = headers.get("content-type", "").startswith("text/html")  # a page may happen to be valid Protobuf
     response = None if is_page and body else _decode_success(body)
     if response is None:
         kind = headers.get("content-type") or "something else"
-        return Answer(f"what answers there is not a collector: it sent {kind} with HTTP status {status}")
+        return CollectorAnswer(f"what answers there is not a collector: it sent {kind} with HTTP status {status}")
     message = response.partial_success.error_message
     rejected = response.partial_success.rejected_data_points
     if rejected > 0:
-        return Answer(message[:_LONGEST_QUOTE] or "it gave no reason", rejected=rejected)
-    return Answer(note=message[:_LONGEST_QUOTE])
+        return CollectorAnswer(message[:_LONGEST_QUOTE] or "it gave no reason", rejected=rejected)
+    return CollectorAnswer(note=message[:_LONGEST_QUOTE])
 
 
 def _decode_success(body: bytes) -> ExportMetricsServiceResponse | None:

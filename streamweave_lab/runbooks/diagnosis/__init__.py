@@ -6,7 +6,7 @@ runbook. Read `ranking.py` first.
 """
 
 from streamweave_lab.runbooks.diagnosis.causes import Cause
-from streamweave_lab.runbooks.diagnosis.findings import Diagnosis, Finding
+from streamweave_lab.runbooks.diagnosis.findings import Diagnosis, FoundCause
 from streamweave_lab.runbooks.diagnosis.gathering import diagnose
 from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.runbooks.diagnosis.ranking import judge
@@ -14,4 +14,4 @@ from streamweave_lab.runbooks.diagnosis.ranking import judge
 Sight = Observations
 """An older name, which copies of the notebooks may import."""
 
-__all__ = ["Cause", "Diagnosis", "Finding", "Observations", "Sight", "diagnose", "judge"]
+__all__ = ["Cause", "Diagnosis", "FoundCause", "Observations", "Sight", "diagnose", "judge"]

@@ -2,8 +2,8 @@
 
 One lost item spoils a result, but causes no incident. The input is the history of a service: its runs, each with
 Status samples over time (`moments`, and then `last`). A counter also holds troubles of long ago, so the rules find the
-period in which it grew (a `_Rise`), and report the share of the items that were affected then. A Finding whose `until`
-is None is still going on. One with `is_hint` is shown, but does not count as trouble.
+period in which it grew (a `_Rise`), and report the share of the items that were affected then. A FoundCause whose
+`until` is None is still going on. One with `is_hint` is shown, but does not count as trouble.
 
 `observed.live_run` is the run that is running now, if any. `observed.patience` is how many seconds a symptom must last
 to count.
@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
-from streamweave_lab.runbooks.diagnosis.findings import Finding
+from streamweave_lab.runbooks.diagnosis.findings import FoundCause
 from streamweave_lab.runbooks.diagnosis.observations import Observations, event_as_evidence
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import NodeStatus, Status, item_count
@@ -73,7 +73,7 @@ _COUNTERS = (
 )
 
 
-class _Reading(NamedTuple):
+class _CounterValue(NamedTuple):
     """One counter of one node in one sample."""
 
     at: float
@@ -87,18 +87,18 @@ class _Reading(NamedTuple):
 class _Increase(NamedTuple):
     """Two consecutive readings between which the counter grew."""
 
-    before: _Reading
-    after: _Reading
+    before: _CounterValue
+    after: _CounterValue
 
 
 class _Rise(NamedTuple):
     """The part of a run in which a counter grew."""
 
-    before: _Reading
+    before: _CounterValue
     """The reading just before the first increase."""
-    last: _Reading
+    last: _CounterValue
     """The reading with the last increase."""
-    end: _Reading
+    end: _CounterValue
     """The newest reading of the run."""
     since: float
     """The time of the reading with the first increase."""
@@ -106,7 +106,7 @@ class _Rise(NamedTuple):
     """Whether the counter has stayed the same for long enough to call the trouble over."""
 
 
-def counted_findings(observed: Observations) -> Iterator[Finding]:
+def counted_findings(observed: Observations) -> Iterator[FoundCause]:
     """Yield a finding for each node and counter that has grown, in any run."""
     for run in observed.runs:
         for node in run.last.nodes:
@@ -117,7 +117,7 @@ def counted_findings(observed: Observations) -> Iterator[Finding]:
                 yield _restart_finding(observed, run, node, rise)
 
 
-def _finding(observed: Observations, run: PastRun, node: NodeStatus, counter: _Counter, rise: _Rise) -> Finding:
+def _finding(observed: Observations, run: PastRun, node: NodeStatus, counter: _Counter, rise: _Rise) -> FoundCause:
     """Return the finding for a counter that grew. A minor one is only a hint, unless items were lost."""
     count = rise.last.counted - rise.before.counted
     total = max(count, rise.last.total - rise.before.total)
@@ -136,7 +136,7 @@ def _finding(observed: Observations, run: PastRun, node: NodeStatus, counter: _C
     # Take at least 100 items as the base, so that a single item is always minor.
     base = max(1 / _MINOR_SHARE, rise.end.total - rise.before.total)
     is_minor = count <= counter.minor_share * base
-    return Finding(
+    return FoundCause(
         counter.cause,
         evidence,
         node.name,
@@ -156,13 +156,13 @@ def _details(status: Status, node: NodeStatus, cause: Cause) -> list[str]:
     return []
 
 
-def _restart_finding(observed: Observations, run: PastRun, node: NodeStatus, rise: _Rise) -> Finding:
+def _restart_finding(observed: Observations, run: PastRun, node: NodeStatus, rise: _Rise) -> FoundCause:
     events = [each for each in run.last.events if (each.event, each.node) == ("node.restarting", node.name)]
     evidence = (f"restarts of {node.name} by its supervision: {node.restarts:,}", *map(event_as_evidence, events[:1]))
     # `resting_seconds` is the time until a failed node is restarted.
     awaits_restart = node.resting_seconds is not None and run is observed.live_run
     until = None if awaits_restart else _ended_at(observed, run, rise)
-    return Finding(Cause.NODE_RESTARTS, evidence, node.name, since=rise.since, until=until)
+    return FoundCause(Cause.NODE_RESTARTS, evidence, node.name, since=rise.since, until=until)
 
 
 def _ended_at(observed: Observations, run: PastRun, rise: _Rise) -> float | None:
@@ -179,7 +179,7 @@ def _find_rise(observed: Observations, run: PastRun, name: str, count: Callable[
     is_single_item = early_growth + sum(after.counted - before.counted for before, after in increases) == 1
     if early_growth and not increases:
         # Only a last resort: that time may span weeks, and its share would hide what happens now.
-        at_start = _Reading(run.last.started_at or 0.0, counted=0, total=0)
+        at_start = _CounterValue(run.last.started_at or 0.0, counted=0, total=0)
         increases = [_Increase(at_start, oldest)]
     if not increases:
         return None
@@ -197,9 +197,9 @@ def _find_rise(observed: Observations, run: PastRun, name: str, count: Callable[
     return _Rise(before, last, end=newest, since=first.at, has_stopped=has_stopped)
 
 
-def _reading(status: Status, name: str, count: Callable[[NodeStatus], int]) -> _Reading:
+def _reading(status: Status, name: str, count: Callable[[NodeStatus], int]) -> _CounterValue:
     """Read a counter of the node `name` in one sample. A node that the sample lacks has counted nothing."""
     node = next((each for each in status.nodes if each.name == name), None)
     if node is None:
-        return _Reading(status.taken_at, 0, 0)
-    return _Reading(status.taken_at, count(node), item_count(node))
+        return _CounterValue(status.taken_at, 0, 0)
+    return _CounterValue(status.taken_at, count(node), item_count(node))

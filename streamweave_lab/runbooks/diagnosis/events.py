@@ -1,8 +1,8 @@
 """Rules of the diagnosis that read a run's events: gaps in the input, cut windows, lost state or workers, and changes.
 
 An event is a named log entry, such as "source.gap". The last Status of each run (`run.last`) lists its recent events,
-newest first. Events with the same cause and node become one Finding, which is still going on if its `until` is None. A
-Finding with `is_hint` is shown, but does not count as trouble.
+newest first. Events with the same cause and node become one FoundCause, which is still going on if its `until` is None.
+A Finding with `is_hint` is shown, but does not count as trouble.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from streamweave_lab.grouping import grouped
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import CHANGES, Cause
-from streamweave_lab.runbooks.diagnosis.findings import Finding
+from streamweave_lab.runbooks.diagnosis.findings import FoundCause
 from streamweave_lab.runbooks.diagnosis.observations import Observations, event_as_evidence
 from streamweave_lab.runbooks.diagnosis.symptoms import own_node
 from streamweave_lab.runbooks.endings import events_in_log
@@ -67,7 +67,7 @@ _MIN_STALLED_SHARE = 0.1
 _FAILED_RELOAD_EVENTS = ("config.rejected", "config.not_applied", "config.rolled_back")
 
 
-def event_findings(observed: Observations) -> Iterator[Finding]:
+def event_findings(observed: Observations) -> Iterator[FoundCause]:
     """Yield a finding for each cause and node that events tell of, in any run."""
     for run in observed.runs:
         keyed_events = (((cause, event.node), event) for event in run.last.events if (cause := _cause_of(event)))
@@ -80,11 +80,11 @@ def event_findings(observed: Observations) -> Iterator[Finding]:
         yield from _logged_findings(observed)
 
 
-def _logged_findings(observed: Observations) -> Iterator[Finding]:
+def _logged_findings(observed: Observations) -> Iterator[FoundCause]:
     """Yield a hint for each finding and incident that a run has logged. A log does not show whether it still holds."""
     for line in events_in_log(observed.log):
         if line.event in ("finding.began", "incident.began") and line.code in set(Cause):
-            yield Finding(Cause(line.code), (line.message,), line.node, until=line.at or observed.now, is_hint=True)
+            yield FoundCause(Cause(line.code), (line.message,), line.node, until=line.at or observed.now, is_hint=True)
 
 
 def _cause_of(event: EventStatus) -> Cause | None:
@@ -103,7 +103,7 @@ def _cause_of(event: EventStatus) -> Cause | None:
 
 def _finding(
     observed: Observations, run: PastRun, cause: Cause, node: str | None, events: list[EventStatus]
-) -> Finding:
+) -> FoundCause:
     """Return the finding for these events, which are newest first."""
     newest, oldest = events[0], events[-1]
     if cause is Cause.NODE_STOPPED and run is observed.runs[-1]:
@@ -115,7 +115,7 @@ def _finding(
     # Time windows that were closed because the input ended, and not because the run was told to end (a drain), may
     # have been complete. If later items prove that they were not, the engine reports another event.
     may_be_whole = all(each.event == "run.windows_closed" and each.code != "drain" for each in events)
-    return Finding(
+    return FoundCause(
         cause,
         tuple(map(event_as_evidence, events[:3])),  # the evidence
         node,
@@ -134,7 +134,7 @@ def _still_repeats(events: list[EventStatus], now: float) -> bool:
     return now - newest.at < 2 * (newest.at - oldest.at) / (len(events) - 1)
 
 
-def _stalls(status: Status, now: float) -> Iterator[Finding]:
+def _stalls(status: Status, now: float) -> Iterator[FoundCause]:
     """Yield a finding if the event loop is blocked again and again, although it may answer just now."""
     stalls = [each for each in status.events if each.event == "loop.stalled" and now - each.at < _STALL_PERIOD_SECONDS]
     seconds = sum(each.seconds or 0.0 for each in stalls)
@@ -144,14 +144,14 @@ def _stalls(status: Status, now: float) -> Iterator[Finding]:
             f"the event loop was blocked {len(stalls)} times, for {duration(seconds)} of the last {duration(period)}"
         )
         node = own_node(status, stalls[0].subject)
-        yield Finding(Cause.BLOCKED_LOOP, (sentence, event_as_evidence(stalls[0])), node, since=stalls[-1].at)
+        yield FoundCause(Cause.BLOCKED_LOOP, (sentence, event_as_evidence(stalls[0])), node, since=stalls[-1].at)
 
 
-def _refused_reload(status: Status) -> Iterator[Finding]:
+def _refused_reload(status: Status) -> Iterator[FoundCause]:
     """Yield a finding if the last change to the configuration of the running run has failed."""
     if status.config is not None and status.config.last_reload_successful is False:
         events = [each for each in status.events if each.event in _FAILED_RELOAD_EVENTS][:1]  # the newest, if any
         sentence = f"the last change of the configuration has failed, and version {status.config.version} is in force"
-        yield Finding(
+        yield FoundCause(
             Cause.RELOAD_REFUSED, (sentence, *map(event_as_evidence, events)), since=events[0].at if events else None
         )

@@ -1,4 +1,4 @@
-"""The result of diagnosing a service: a `Diagnosis` with its `Finding`s, as objects, as text and as JSON.
+"""The result of diagnosing a service: a `Diagnosis` with its `FoundCause`s, as objects, as text and as JSON.
 
 `streamweave-lab diagnose` prints it, and the runbooks (notebooks with the procedure for a fault) ask it whether their
 cause is confirmed. A hint is a finding that is worth knowing, but does not count as trouble.
@@ -19,7 +19,7 @@ from streamweave_lab.status.incidents.incident import IncidentStatus
 
 
 @dataclass(frozen=True)
-class Finding:
+class FoundCause:
     """One cause of trouble, with its evidence. Times are wall time in seconds."""
 
     cause: Cause
@@ -76,9 +76,9 @@ class Diagnosis:
     cause: Cause
     """The cause of the first finding. Without findings it is "healthy" or "unknown"."""
     graph: str
-    findings: tuple[Finding, ...]
+    findings: tuple[FoundCause, ...]
     """The root cause first. What is going on comes before what is over."""
-    hints: tuple[Finding, ...]
+    hints: tuple[FoundCause, ...]
     """Recent changes, and troubles that are small, or over without harm. Newest first."""
     looked_at: tuple[str, ...]
     """One line for each place that was read: the address, the store or the log."""
@@ -99,11 +99,11 @@ class Diagnosis:
         return any(not each.is_over or each.cause in RESULT_CAUSES for each in troubles)
 
     @property
-    def changes(self) -> tuple[Finding, ...]:
+    def changes(self) -> tuple[FoundCause, ...]:
         """The hints that are open incidents of the run: steps that may be intended, and alter no exit code."""
         return tuple(each for each in self.hints if each.incident and each.runbook and not each.is_over)
 
-    def confirms(self, *causes: str) -> Finding | None:
+    def confirms(self, *causes: str) -> FoundCause | None:
         """Return the first finding with one of these causes that is still going on; None if there is none.
 
         Raises: ValueError for a text that is not a `Cause`.
@@ -148,7 +148,7 @@ class Diagnosis:
                 yield from (f"  {line}" for text in texts for line in text.splitlines())
 
 
-def _with_runbook(finding: Finding) -> str:
+def _with_runbook(finding: FoundCause) -> str:
     return f"{finding}\n  runbook: {_runbook_label(finding.cause)}" if finding.runbook else str(finding)
 
 
@@ -157,7 +157,7 @@ def _runbook_label(cause: Cause) -> str:
     return cause.fault if cause.fault == cause.runbook else f"{cause.fault} (in the notebook {cause.runbook})"
 
 
-def _as_json(finding: Finding) -> dict[str, Any]:
+def _as_json(finding: FoundCause) -> dict[str, Any]:
     fields = {name: value for name, value in asdict(finding).items() if name not in ("is_minor", "is_hint")}
     return fields | {
         "is_over": finding.is_over,

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from streamweave_lab.runbooks.diagnosis.causes import RESULT_CAUSES, STOPPING_CAUSES, Cause
-from streamweave_lab.runbooks.diagnosis.findings import Finding
+from streamweave_lab.runbooks.diagnosis.findings import FoundCause
 from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.runbooks.diagnosis.symptoms import own_node
 from streamweave_lab.status.incidents.incident import TROUBLE, IncidentStatus
@@ -28,7 +28,7 @@ _OF_WORKERS = (Cause.BROKEN_LINK, Cause.SHARD_MISSING)
 _OF_THE_STORE = frozenset({Cause.DISK_FULL, Cause.STORE_LOST, Cause.STORE_AWAY, Cause.CHECKPOINT_FAILS})
 
 
-def with_incidents(observed: Observations, findings: Iterable[Finding]) -> Iterator[Finding]:
+def with_incidents(observed: Observations, findings: Iterable[FoundCause]) -> Iterator[FoundCause]:
     """Yield a finding for each incident, and then those of the other rules that are not merely its effects."""
     others = list(findings)
     going_on = {each.cause for each in others if not each.is_over}
@@ -58,14 +58,14 @@ def _all_incidents(observed: Observations) -> list[IncidentStatus]:
     return [each for each in by_id.values() if each.cause not in _OF_THE_PROCESS]
 
 
-def _is_declared_normal(finding: Finding, incidents: list[IncidentStatus]) -> bool:
+def _is_declared_normal(finding: FoundCause, incidents: list[IncidentStatus]) -> bool:
     """Return whether a finding is about refused items, and the newest incident about them was declared normal."""
     alike = (each for each in incidents if (each.cause, each.node) == (Cause.REFUSED_ITEMS, finding.node))
     newest = max(alike, key=lambda each: each.began, default=None)
     return finding.cause is Cause.REFUSED_ITEMS and bool(newest and newest.muted and newest.muted.is_normal)
 
 
-def _finding(observed: Observations, incident: IncidentStatus) -> Finding:
+def _finding(observed: Observations, incident: IncidentStatus) -> FoundCause:
     """Return an incident as a finding. A mere change is a hint, and so is a cause of a later release."""
     cause, mute = _CAUSES.get(incident.cause, Cause.UNKNOWN), incident.muted
     effects = (f"it leads to: {each.sentence}" for each in incident.effects)
@@ -76,19 +76,19 @@ def _finding(observed: Observations, incident: IncidentStatus) -> Finding:
         if cause is Cause.BLOCKED_LOOP and observed.runs
         else incident.node
     )
-    return Finding(
+    return FoundCause(
         cause, evidence, node, since=incident.began, until=incident.ended, is_hint=is_hint, incident=incident
     )
 
 
-def _completed(finding: Finding, told: Finding) -> Finding:
+def _completed(finding: FoundCause, told: FoundCause) -> FoundCause:
     """Return a finding with the beginning, the effects and the mute of an open incident, if that is about the same."""
     if (finding.cause, finding.node) != (told.cause, told.node) or finding.is_over or told.is_over:
         return finding
     return replace(finding, evidence=finding.evidence + told.evidence[1:], since=told.since, incident=told.incident)
 
 
-def _is_effect(finding: Finding, told: Finding) -> bool:
+def _is_effect(finding: FoundCause, told: FoundCause) -> bool:
     """Return whether a finding is an effect of open trouble. What stops the run or spoils results still counts."""
     if told.incident is None or told.is_over or told.is_hint or finding.cause in RESULT_CAUSES:
         return False

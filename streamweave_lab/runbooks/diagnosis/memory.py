@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
-from streamweave_lab.runbooks.diagnosis.findings import Finding
+from streamweave_lab.runbooks.diagnosis.findings import FoundCause
 from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.showing import byte_size, how_many
 from streamweave_lab.status.document import NodeStatus, Status
@@ -29,7 +29,7 @@ _SAME_START_SECONDS = 1.0
 """The log and the record may differ by so much about the same moment."""
 
 
-def with_lack_of_memory(observed: Observations, findings: list[Finding]) -> list[Finding]:
+def with_lack_of_memory(observed: Observations, findings: list[FoundCause]) -> list[FoundCause]:
     """Return the findings, revised if the last process that has ended ran out of memory."""
     death = next((each for each in findings if each.cause in _DEATHS), None)
     if death is None:
@@ -42,7 +42,7 @@ def with_lack_of_memory(observed: Observations, findings: list[Finding]) -> list
     largest = _largest_state(status)
     evidence = (sign, *_where_it_went(status, largest))
     node = largest.name if largest else None
-    lack = Finding(Cause.OUT_OF_MEMORY, evidence, node, since=death.since, until=death.until, explains=death.cause)
+    lack = FoundCause(Cause.OUT_OF_MEMORY, evidence, node, since=death.since, until=death.until, explains=death.cause)
     others = (each for each in findings if each is not death and not _is_effect(each, status))
     return [lack, replace(death, node=None), *others]
 
@@ -98,7 +98,7 @@ def _where_it_went(status: Status | None, largest: NodeStatus | None) -> Iterato
     yield f"a resume loads that state again, so give the process more memory; as for {largest.name}, {remedy}"
 
 
-def _is_effect(finding: Finding, status: Status | None) -> bool:
+def _is_effect(finding: FoundCause, status: Status | None) -> bool:
     """Return whether a finding only shows how a node without state fared while the memory ran out."""
     if status is None or finding.cause not in _EFFECTS or not finding.is_over:
         return False

@@ -25,7 +25,7 @@ _PATH_PARAMETERS = ("token_file", "ca_file", "store")
 
 
 @dataclass(frozen=True, repr=False)
-class Link:
+class NotebookLink:
     """A notebook, as a path from the kernel's folder. A cell shows it as a link."""
 
     path: Path
@@ -38,7 +38,7 @@ class Link:
         return f'Open the runbook <a href="{escape(self.path.as_posix())}">{escape(self.path.stem)}</a>.'
 
 
-def next_runbook(found: Diagnosis, **parameters: str) -> Link | None:
+def next_runbook(found: Diagnosis, **parameters: str) -> NotebookLink | None:
     """Return the link to the runbook for a diagnosis, or else for its newest change; None if there is none.
 
     The link leads to the notebook in the kernel's folder if that has these `parameters`. Otherwise the runbooks are
@@ -54,12 +54,12 @@ def next_runbook(found: Diagnosis, **parameters: str) -> Link | None:
     }
     neighbour = Path(f"{runbook}.ipynb")
     if not wanted or (neighbour.exists() and _has_parameters(neighbour, wanted)):
-        return Link(neighbour)
+        return NotebookLink(neighbour)
     created = mkdtemp(prefix=f"incident-{datetime.now(UTC):%Y%m%d-%H%M}-", dir=".")
     folder = Path(Path(created).name)  # a link in a notebook needs a relative path
     shipped_root = find_quickstart_notebook().parents[2]  # the folder that holds notebooks/
     copy_all(shipped_root, folder, wanted)
-    return Link(folder / "notebooks" / "runbooks" / neighbour)
+    return NotebookLink(folder / "notebooks" / "runbooks" / neighbour)
 
 
 def _absolute(place: str) -> str:

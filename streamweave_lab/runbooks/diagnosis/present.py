@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from streamweave_lab.runbooks.diagnosis.causes import Cause
-from streamweave_lab.runbooks.diagnosis.findings import Finding
+from streamweave_lab.runbooks.diagnosis.findings import FoundCause
 from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.runbooks.diagnosis.symptoms import LONG_PATIENCES, symptoms_of
 from streamweave_lab.showing import duration, instant
@@ -30,7 +30,7 @@ _TREND_SECONDS = 300.0
 """The period over which a backlog is compared."""
 
 
-def present_findings(observed: Observations) -> Iterator[Finding]:
+def present_findings(observed: Observations) -> Iterator[FoundCause]:
     """Yield the symptoms of the live run that have lasted long enough."""
     if (run := observed.live_run) is None:
         return
@@ -63,7 +63,7 @@ def _backlog(status: Status, source: str | None) -> float:
     return status.node(source).backlog or status.node(source).backlog_seconds or 0
 
 
-def silent_sources(observed: Observations) -> Iterator[Finding]:
+def silent_sources(observed: Observations) -> Iterator[FoundCause]:
     """Yield the sources that have sent nothing for longer than the graph allows with `quiet=`.
 
     A source that has been silent for long, but is still within that limit, is only a hint.
@@ -80,7 +80,7 @@ def silent_sources(observed: Observations) -> Iterator[Finding]:
         if seconds > min(node.quiet_limit, LONG_PATIENCES * observed.patience):
             sentence = f"{node.name} has sent nothing for {duration(seconds)}, since {instant(int(since))}"
             allowed = f"the graph allows it to be quiet for {duration(node.quiet_limit)}; see quiet="
-            yield Finding(
+            yield FoundCause(
                 Cause.SILENT_SOURCE, (sentence, allowed), node.name, since=since, is_hint=seconds <= node.quiet_limit
             )
 

@@ -4,9 +4,9 @@ They read `Observations.ends`, which has one `RunEnd` for each process, oldest f
 if it has not ended. `heard_at` is when a process ended, or else when it last wrote to its record, the history that a
 run keeps in its checkpoint store. A series is consecutive processes that ended alike; a long one is a loop.
 
-`Observations.is_held` says that some process has the store's lock, so it exists even if it does not answer. A Finding
-whose `until` is None is still going on. `Observations.status` is None if the service's address gave no Status, and
-`obstacle` then says why; "silence" means that nothing answered.
+`Observations.is_held` says that some process has the store's lock, so it exists even if it does not answer. A
+FoundCause whose `until` is None is still going on. `Observations.status` is None if the service's address gave no
+Status, and `obstacle` then says why; "silence" means that nothing answered.
 
 The imported times come from the recorder. It writes at least every `BEHIND_SECONDS` while something changes, and every
 `IDLE_SECONDS` otherwise. A state that has lasted for `SETTLED_SECONDS` is no part of a loop.
@@ -21,7 +21,7 @@ from itertools import takewhile
 from streamweave_lab.recording.recorder import BEHIND_SECONDS, IDLE_SECONDS
 from streamweave_lab.recording.writer import SETTLED_SECONDS, SPARE_BYTES
 from streamweave_lab.runbooks.diagnosis.causes import Cause
-from streamweave_lab.runbooks.diagnosis.findings import Finding
+from streamweave_lab.runbooks.diagnosis.findings import FoundCause
 from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.runbooks.endings import Kind, kind_of
 from streamweave_lab.showing import byte_size, instant
@@ -51,13 +51,13 @@ _CAUSE_BY_CODE: dict[str | None, Cause] = {
 }
 
 
-def process_findings(observed: Observations) -> Iterator[Finding]:
+def process_findings(observed: Observations) -> Iterator[FoundCause]:
     """Yield why the service is down or was, and what keeps commands from it."""
     yield from _access_findings(observed)
     if observed.status is None and observed.free_bytes is not None and observed.free_bytes < _FULL_DISK_BYTES:
-        yield Finding(Cause.DISK_FULL, (f"the disk of the store has only {byte_size(observed.free_bytes)} free",))
+        yield FoundCause(Cause.DISK_FULL, (f"the disk of the store has only {byte_size(observed.free_bytes)} free",))
     if observed.damage:
-        yield Finding(Cause.DAMAGED_CHECKPOINT, (observed.damage,))
+        yield FoundCause(Cause.DAMAGED_CHECKPOINT, (observed.damage,))
     if not observed.ends:
         return
     last = observed.ends[-1]
@@ -71,7 +71,7 @@ def process_findings(observed: Observations) -> Iterator[Finding]:
         yield from _why_down(observed)
 
 
-def _why_down(observed: Observations) -> Iterator[Finding]:
+def _why_down(observed: Observations) -> Iterator[FoundCause]:
     """Yield why the service is down now."""
     series = _latest_series(observed.ends)
     stays_down = observed.now - (series[-1].heard_at or observed.now) > SETTLED_SECONDS
@@ -92,22 +92,22 @@ def _are_like_upgrades(series: Sequence[RunEnd]) -> bool:
     return all(end.how in ("suspended", "drained") for end in series)
 
 
-def _access_findings(observed: Observations) -> Iterator[Finding]:
+def _access_findings(observed: Observations) -> Iterator[FoundCause]:
     """Yield why the store or the address could not be reached."""
     if observed.store_problem and observed.status is None:
-        yield Finding(Cause.STORE_AWAY, (observed.store_problem,), code=observed.store_problem_code)
+        yield FoundCause(Cause.STORE_AWAY, (observed.store_problem,), code=observed.store_problem_code)
     last = observed.ends[-1] if observed.is_alive else None
     if last is not None and last.state == "starting" and observed.live_run is None:  # it has no Status yet
-        yield Finding(Cause.STARTING, (f"the run {last}",), since=last.started_at)
+        yield FoundCause(Cause.STARTING, (f"the run {last}",), since=last.started_at)
     elif observed.obstacle == "token":
-        yield Finding(Cause.TOKEN_REFUSED, (observed.address_problem,))
+        yield FoundCause(Cause.TOKEN_REFUSED, (observed.address_problem,))
     elif observed.obstacle == "silence" and last is not None:
         yield from _alive_but_no_answer(observed, last)
     elif observed.obstacle not in ("", "silence"):
-        yield Finding(Cause.UNREACHABLE, (observed.address_problem,))
+        yield FoundCause(Cause.UNREACHABLE, (observed.address_problem,))
 
 
-def _alive_but_no_answer(observed: Observations, last: RunEnd) -> Iterator[Finding]:
+def _alive_but_no_answer(observed: Observations, last: RunEnd) -> Iterator[FoundCause]:
     """Tell a wrong address from a frozen process, by how long ago the process wrote its record.
 
     An idle run writes so seldom that neither may be certain. Then nothing is yielded.
@@ -115,22 +115,22 @@ def _alive_but_no_answer(observed: Observations, last: RunEnd) -> Iterator[Findi
     evidence = (observed.address_problem, f"by its record, the run {last}")
     age = observed.now - (last.heard_at or 0.0)
     if age > 2 * last.silent_seconds:  # `silent_seconds` is the time until its next write, so it has missed two
-        yield Finding(Cause.FROZEN, evidence, since=last.heard_at)
+        yield FoundCause(Cause.FROZEN, evidence, since=last.heard_at)
     elif age < 2 * BEHIND_SECONDS or observed.is_port_closed:
-        yield Finding(Cause.UNREACHABLE, evidence)
+        yield FoundCause(Cause.UNREACHABLE, evidence)
 
 
-def _silent_but_alive(observed: Observations, last: RunEnd) -> Iterator[Finding]:
+def _silent_but_alive(observed: Observations, last: RunEnd) -> Iterator[FoundCause]:
     """Yield a finding for a process that holds the store, but has not written its record for minutes."""
     has_room = observed.free_bytes is None or observed.free_bytes >= SPARE_BYTES
     # On a nearly full disk a healthy run stops writing its record too.
     if has_room and observed.now - (last.heard_at or 0.0) > 2 * IDLE_SECONDS:
         sentence = f"a process has the store, but was last heard of at {instant(int(last.heard_at or 0))}"
         evidence = (sentence, observed.address_problem) if observed.address_problem else (sentence,)
-        yield Finding(Cause.FROZEN, evidence, since=last.heard_at)
+        yield FoundCause(Cause.FROZEN, evidence, since=last.heard_at)
 
 
-def _before_this_run(observed: Observations, running: RunEnd) -> Iterator[Finding]:
+def _before_this_run(observed: Observations, running: RunEnd) -> Iterator[FoundCause]:
     """Yield how the processes before the running one ended. A loop is over once it has clearly outlived them."""
     earlier = observed.ends[:-1]
     if not earlier:
@@ -158,17 +158,17 @@ def _latest_series(ends: Sequence[RunEnd]) -> list[RunEnd]:
     return [*takewhile(belongs, reversed(ends))][::-1]
 
 
-def _series_finding(series: Sequence[RunEnd], until: float | None) -> Finding | None:
+def _series_finding(series: Sequence[RunEnd], until: float | None) -> FoundCause | None:
     """Return the finding for a series of ends; None if it is not known how they ended."""
     first, last = series[0], series[-1]
     if (cause := _cause_of(series)) is None:
         return None
     evidence = [f"the run {last.sentence}"]
     if cause in (Cause.ENDED, Cause.FINISHED):
-        return Finding(cause, tuple(evidence), since=last.heard_at, until=until)
+        return FoundCause(cause, tuple(evidence), since=last.heard_at, until=until)
     if len(series) > 1:
         evidence.append(f"at least {len(series)} processes in a row have ended so, and the first {first.sentence}")
-    return Finding(cause, tuple(evidence), last.node, since=first.heard_at, until=until)
+    return FoundCause(cause, tuple(evidence), last.node, since=first.heard_at, until=until)
 
 
 def _cause_of(series: Sequence[RunEnd]) -> Cause | None:

@@ -19,7 +19,7 @@ from math import inf
 from streamweave_lab.runbooks.diagnosis.causes import PROCESS_CAUSES, RESULT_CAUSES, SELF_HEALING, Cause
 from streamweave_lab.runbooks.diagnosis.counts import counted_findings
 from streamweave_lab.runbooks.diagnosis.events import event_findings
-from streamweave_lab.runbooks.diagnosis.findings import Diagnosis, Finding
+from streamweave_lab.runbooks.diagnosis.findings import Diagnosis, FoundCause
 from streamweave_lab.runbooks.diagnosis.incidents import with_incidents
 from streamweave_lab.runbooks.diagnosis.memory import with_lack_of_memory
 from streamweave_lab.runbooks.diagnosis.observations import Observations
@@ -78,14 +78,14 @@ def judge(observed: Observations) -> Diagnosis:
     )
 
 
-def _one_of_each(findings: Iterable[Finding]) -> list[Finding]:
+def _one_of_each(findings: Iterable[FoundCause]) -> list[FoundCause]:
     """Return one finding for each cause and node: the newest that is no hint, or else the newest hint."""
     ordered = sorted(findings, key=lambda each: (not each.is_hint, inf if each.until is None else each.until))
     chosen = {(finding.cause, finding.node): finding for finding in ordered}  # the last one wins
     return list(chosen.values())
 
 
-def _is_hint(observed: Observations, finding: Finding) -> bool:
+def _is_hint(observed: Observations, finding: FoundCause) -> bool:
     """Return whether a finding is only a hint: its rule says so, or it is over and no longer matters."""
     if finding.is_hint or finding.until is None:
         return finding.is_hint
@@ -98,7 +98,7 @@ def _is_hint(observed: Observations, finding: Finding) -> bool:
     return not has_interrupted or observed.now - finding.until > _REPAIRED_CRASH_SECONDS
 
 
-def _rank(finding: Finding) -> tuple[float, ...]:
+def _rank(finding: FoundCause) -> tuple[float, ...]:
     """Return the sort key: going on before over, then by severity, then a root cause before its effects, then age."""
     is_no_trouble = finding.cause is Cause.FINISHED
     # A finding that explains another, as a hanging call explains a drain that timed out, shares that one's position.
@@ -109,7 +109,7 @@ def _rank(finding: Finding) -> tuple[float, ...]:
     return is_no_trouble, finding.is_over, _severity(finding), position, is_second_of_pair, finding.since or 0.0
 
 
-def _severity(finding: Finding) -> _Severity:
+def _severity(finding: FoundCause) -> _Severity:
     if finding.is_over and finding.cause in SELF_HEALING:
         is_loop = finding.cause in (Cause.KILL_LOOP, Cause.RESTART_LOOP)
         return _Severity.REPAIRED_LOOP if is_loop else _Severity.REPAIRED_CRASH
@@ -123,7 +123,7 @@ def _of_later_release(status: Status) -> list[str]:
     return [each.sentence for each in status.findings if each.cause not in CAUSES]
 
 
-def _blind_spots(observed: Observations, findings: list[Finding]) -> Iterator[str]:
+def _blind_spots(observed: Observations, findings: list[FoundCause]) -> Iterator[str]:
     """Yield why the service cannot be called healthy, if no finding that is going on explains it."""
     if any(not each.is_over for each in findings):
         return

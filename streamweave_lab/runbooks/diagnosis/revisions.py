@@ -7,7 +7,7 @@ the history of a service: its runs, each with Status samples over time (`moments
 
 A hanging call gets the blame, and not its effects.
 When a node's function never returns, the orderly end of the run (a drain or a suspend) times out. So a finding for the
-hang is added that explains the timeout. A Finding whose `until` is None is still going on.
+hang is added that explains the timeout. A FoundCause whose `until` is None is still going on.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from streamweave_lab.runbooks.diagnosis.causes import RESULT_CAUSES, Cause
-from streamweave_lab.runbooks.diagnosis.findings import Finding
+from streamweave_lab.runbooks.diagnosis.findings import FoundCause
 from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.runbooks.endings import kind_of
 from streamweave_lab.status.diagnosis.conditions import conditions_of
@@ -41,12 +41,12 @@ class _Rewind(NamedTuple):
     """Whether all nodes guarantee that a resume neither loses nor repeats rows."""
 
 
-def with_rewinds(observed: Observations, findings: Iterable[Finding]) -> Iterator[Finding]:
+def with_rewinds(observed: Observations, findings: Iterable[FoundCause]) -> Iterator[FoundCause]:
     """Yield a hint for each rewind, and then all `findings`. Those that a rewind has undone become hints."""
     rewinds = list(_find_rewinds(observed))
     for rewind in rewinds:
         sentence = f"a run resumed from checkpoint {rewind.checkpoint}, and gave up the work of later ones"
-        yield Finding(Cause.WENT_BACK, (sentence,), since=rewind.resumed_at, until=rewind.resumed_at, is_hint=True)
+        yield FoundCause(Cause.WENT_BACK, (sentence,), since=rewind.resumed_at, until=rewind.resumed_at, is_hint=True)
     for finding in findings:
         undoing = next((rewind for rewind in rewinds if _undoes(rewind, finding)), None)
         if undoing is None:
@@ -60,7 +60,7 @@ def with_rewinds(observed: Observations, findings: Iterable[Finding]) -> Iterato
         yield replace(finding, evidence=(finding.evidence[0], sentence), is_hint=True)
 
 
-def _undoes(rewind: _Rewind, finding: Finding) -> bool:
+def _undoes(rewind: _Rewind, finding: FoundCause) -> bool:
     """Return whether all of a finding's harm lies in the work that a rewind discarded and did again."""
     if finding.cause not in _UNDOABLE or finding.since is None or finding.until is None:  # no `until`: it still goes on
         return False
@@ -103,7 +103,7 @@ _REMEDY = "a new run may get that item again, so repair what the call waits for,
 _START_AFTERWARDS = "the service is down now; start it after that"
 
 
-def with_hangs_as_roots(observed: Observations, findings: list[Finding]) -> list[Finding]:
+def with_hangs_as_roots(observed: Observations, findings: list[FoundCause]) -> list[FoundCause]:
     """Return the findings, plus the hang behind an end that timed out."""
     timeout = next((each for each in findings if each.cause is Cause.END_TIMED_OUT), None)
     hang_by_node = {each.node: each for each in findings if each.cause is Cause.HANGING_ITEM}
@@ -114,7 +114,7 @@ def with_hangs_as_roots(observed: Observations, findings: list[Finding]) -> list
     return [*hang_by_node.values(), *(each for each in findings if each.cause is not Cause.HANGING_ITEM)]
 
 
-def _hangs_behind(observed: Observations, timeout: Finding) -> list[Finding]:
+def _hangs_behind(observed: Observations, timeout: FoundCause) -> list[FoundCause]:
     """Return a finding for each node whose call still hung when the last ended run timed out."""
     run = next((each for each in reversed(observed.runs) if each.end.how != "running"), None)
     if run is None or kind_of(run.end) != "drain_timed_out":
@@ -122,7 +122,7 @@ def _hangs_behind(observed: Observations, timeout: Finding) -> list[Finding]:
     before_end = next((each for each in (run.last, *reversed(run.moments)) if each.state not in ENDED), run.last)
     evidence = (_NEVER_RETURNED, _REMEDY) if timeout.is_over else (_NEVER_RETURNED, _REMEDY, _START_AFTERWARDS)
     return [
-        Finding(
+        FoundCause(
             Cause.HANGING_ITEM,
             (sentence, *evidence),
             facts["node"],

@@ -16,7 +16,7 @@ from math import inf
 from streamweave_lab.grouping import grouped
 from streamweave_lab.runbooks import shards
 from streamweave_lab.runbooks.diagnosis.causes import Cause
-from streamweave_lab.runbooks.diagnosis.findings import Finding
+from streamweave_lab.runbooks.diagnosis.findings import FoundCause
 from streamweave_lab.runbooks.diagnosis.observations import PATIENCE
 from streamweave_lab.showing import duration
 from streamweave_lab.status.diagnosis.causes import bottleneck, trouble_of
@@ -44,7 +44,7 @@ LONG_PATIENCES = 6
 """How many times `Observations.patience` a symptom must last if healthy runs also have it for a while."""
 
 
-def symptoms_of(status: Status, patience: float = PATIENCE) -> Iterator[Finding]:
+def symptoms_of(status: Status, patience: float = PATIENCE) -> Iterator[FoundCause]:
     """Yield what is wrong at the instant of a Status. A run that has ended has no symptoms."""
     if status.state in ENDED:
         return
@@ -56,7 +56,7 @@ def symptoms_of(status: Status, patience: float = PATIENCE) -> Iterator[Finding]
         (each.cause, each.node): each for each in _run_symptoms(status, patience) if not _is_effect(each, links)
     }
     for cause, parts in parts_by_cause.items():
-        known = symptoms.get((cause, None), Finding(cause, ()))  # it may have the error of the server
+        known = symptoms.get((cause, None), FoundCause(cause, ()))  # it may have the error of the server
         symptoms[cause, None] = replace(
             known,
             evidence=(*(part.text for part in parts), *known.evidence),
@@ -65,7 +65,7 @@ def symptoms_of(status: Status, patience: float = PATIENCE) -> Iterator[Finding]
     yield from symptoms.values()
 
 
-def _is_effect(symptom: Finding, links: list[BrokenPart]) -> bool:
+def _is_effect(symptom: FoundCause, links: list[BrokenPart]) -> bool:
     """Return whether a symptom would blame a server or a worker for what these broken links explain."""
     if symptom.cause is Cause.STORE_AWAY and symptom.code != "locked":
         return any(part.link != "scheduler" for part in links)
@@ -74,10 +74,10 @@ def _is_effect(symptom: Finding, links: list[BrokenPart]) -> bool:
     return symptom.cause is Cause.WORKER_HANGS and set(symptom.workers) <= {part.name for part in links}
 
 
-def _run_symptoms(status: Status, patience: float) -> Iterator[Finding]:
+def _run_symptoms(status: Status, patience: float) -> Iterator[FoundCause]:
     """Yield all symptoms but those of the broken parts of a cluster."""
     if stands_by(status):
-        yield Finding(Cause.STANDING_BY, status.reasons)
+        yield FoundCause(Cause.STANDING_BY, status.reasons)
         return
     yield from _state_symptoms(status)
     yield from _reason_symptoms(status)
@@ -89,21 +89,21 @@ def _run_symptoms(status: Status, patience: float) -> Iterator[Finding]:
         yield from _pace_symptoms(status, patience)
 
 
-def _state_symptoms(status: Status) -> Iterator[Finding]:
+def _state_symptoms(status: Status) -> Iterator[FoundCause]:
     """Yield a blocked event loop, and a run that is paused, ending or starting."""
     if status.loop.stalled_seconds:
         blocker, line = status.loop.blocked_by, status.loop.blocked_in
         sentence = f"{blocker or 'something'} has blocked the event loop for {duration(status.loop.stalled_seconds)}"
         if line:
             sentence = f"{sentence}, at {line}"
-        yield Finding(Cause.BLOCKED_LOOP, (sentence,), own_node(status, status.loop.blocking_node))
+        yield FoundCause(Cause.BLOCKED_LOOP, (sentence,), own_node(status, status.loop.blocking_node))
     if status.state == "paused":
         further_reasons = status.reasons[1:]  # the first is the pause itself
-        yield Finding(Cause.PAUSED, ("the run is paused, and no items flow", *further_reasons))
+        yield FoundCause(Cause.PAUSED, ("the run is paused, and no items flow", *further_reasons))
     elif status.state in ("draining", "suspending"):
-        yield Finding(Cause.ENDING, (f"the run is {status.state}", *sentences_on(status, "waiting")))
+        yield FoundCause(Cause.ENDING, (f"the run is {status.state}", *sentences_on(status, "waiting")))
     elif status.state in ("created", "starting") or "starting" in status.causes:
-        yield Finding(Cause.STARTING, status.reasons)
+        yield FoundCause(Cause.STARTING, status.reasons)
 
 
 def own_node(status: Status, name: str | None) -> str | None:
@@ -111,77 +111,77 @@ def own_node(status: Status, name: str | None) -> str | None:
     return next((node.name for node in status.nodes if node.name == name), None)
 
 
-def _reason_symptoms(status: Status) -> Iterator[Finding]:
+def _reason_symptoms(status: Status) -> Iterator[FoundCause]:
     """Yield symptoms from the reasons why the run is not ready."""
     for cause, reason, facts in conditions_of(status, "ready"):
         node, code = own_node(status, facts.get("node")), facts.get("code")
         if cause == "lost_store" and status.cluster is None:  # on a cluster, the failed checkpoint says more
-            yield Finding(Cause.STORE_LOST, (reason,))
+            yield FoundCause(Cause.STORE_LOST, (reason,))
         elif cause == "stalled_loop" and not status.loop.stalled_seconds:  # else `_state_symptoms` has reported it
-            yield Finding(Cause.BLOCKED_LOOP, (reason,), node)
+            yield FoundCause(Cause.BLOCKED_LOOP, (reason,), node)
         elif cause == "outage":
             away = Cause.STORE_AWAY if node is None else Cause.SERVER_AWAY
-            yield Finding(Cause.DISK_FULL if code == "disk_full" else away, (reason,), node, code=code)
+            yield FoundCause(Cause.DISK_FULL if code == "disk_full" else away, (reason,), node, code=code)
 
 
-def _node_symptoms(status: Status) -> Iterator[Finding]:
+def _node_symptoms(status: Status) -> Iterator[FoundCause]:
     """Yield the sources whose splits are out of reach."""
     for node in status.nodes:
         if node.splits is not None and node.splits.is_away and not node.is_away:
-            yield Finding(Cause.SERVER_AWAY, (f"{node.name} cannot reach the system that it reads",), node.name)
+            yield FoundCause(Cause.SERVER_AWAY, (f"{node.name} cannot reach the system that it reads",), node.name)
 
 
-def _checkpoint_symptoms(status: Status) -> Iterator[Finding]:
+def _checkpoint_symptoms(status: Status) -> Iterator[FoundCause]:
     """Yield that checkpoints fail, or are overdue. `checkpoint.every` is the planned time between two, in seconds."""
     checkpoint = status.checkpoint
     if failed := shards.failed_write(status):
         cause = _CAUSE_BY_FAILED_WRITE.get(failed.problem_code, Cause.CHECKPOINT_FAILS)
-        yield Finding(cause, (f"checkpoints cannot be written: {failed.problem}",), code=failed.problem_code)
+        yield FoundCause(cause, (f"checkpoints cannot be written: {failed.problem}",), code=failed.problem_code)
     elif checkpoint is not None and checkpoint.every is not None and status.state == "running":
         age = status.taken_at - (checkpoint.last_at or status.started_at or status.taken_at)
         if age > 3 * checkpoint.every:  # as in the alert StreamweaveCheckpointTooOld
             sentence = f"no checkpoint was written for {duration(age)}; one is due every {duration(checkpoint.every)}"
             waits_for = slow_barrier(status)  # a sentence about what the next one waits for, or None
-            yield Finding(Cause.CHECKPOINT_OLD, tuple(filter(None, (sentence, waits_for))))
+            yield FoundCause(Cause.CHECKPOINT_OLD, tuple(filter(None, (sentence, waits_for))))
 
 
-def _shard_symptoms(status: Status) -> Iterator[Finding]:
+def _shard_symptoms(status: Status) -> Iterator[FoundCause]:
     """Yield what is wrong with the scheduler, the shards and the workers of a cluster."""
     if status.cluster is None:
         return
     if shards.scheduler_is_lost(status) and (event := shards.newest_event(status, "scheduler.lost")):
-        yield Finding(Cause.SCHEDULER_LOST, (event.message,))
+        yield FoundCause(Cause.SCHEDULER_LOST, (event.message,))
     for name, sentence, facts in conditions_of(status, "quorum", "shards"):
         workers = tuple(sorted({shard.worker for shard in status.shards if shard.shard in facts.get("shards", ())}))
         if name == "configuration skew":
-            yield Finding(Cause.CONFIG_SKEW, (sentence,), workers=workers)
+            yield FoundCause(Cause.CONFIG_SKEW, (sentence,), workers=workers)
         elif facts.get("code") == "crashes":
-            yield Finding(Cause.SHARD_CRASHES, (sentence,), workers=workers)
+            yield FoundCause(Cause.SHARD_CRASHES, (sentence,), workers=workers)
         # A "waiting shard" has a known problem, which `_checkpoint_symptoms` reports.
         elif name != "waiting shard" and status.state != "starting":
-            yield Finding(Cause.SHARD_MISSING, (sentence,), workers=workers)
+            yield FoundCause(Cause.SHARD_MISSING, (sentence,), workers=workers)
     if shards.missing(status) and not shards.workers(status):
-        yield Finding(Cause.NO_WORKER, ("no worker is connected, so no shard can run",))
+        yield FoundCause(Cause.NO_WORKER, ("no worker is connected, so no shard can run",))
     if silent := tuple(sorted(shards.silent_workers(status))):
         sentence = f"{', '.join(silent)} is connected, but answers for no shard"
-        yield Finding(Cause.WORKER_HANGS, (sentence,), workers=silent)
+        yield FoundCause(Cause.WORKER_HANGS, (sentence,), workers=silent)
 
 
-def _event_time_symptoms(status: Status) -> Iterator[Finding]:
+def _event_time_symptoms(status: Status) -> Iterator[FoundCause]:
     """Yield the source or split that keeps event time from advancing."""
     standstill = status.standstill  # the source whose event time does not advance, and why
     holding_split = status.frontier_split  # the split that the run's event time cannot pass
     if holding_split is not None and _is_held_by_quiet_split(status.node(holding_split.source)):
-        yield Finding(Cause.QUIET_SPLIT, (holding_split.sentence,), holding_split.source)
+        yield FoundCause(Cause.QUIET_SPLIT, (holding_split.sentence,), holding_split.source)
     elif (
         standstill is not None
         and standstill.cause == "silent source"
         and (ahead := _sources_ahead_of(status, standstill.source))
     ):
         sentence = f"it holds back the results, although {', '.join(ahead)} has newer items; tune its idle_after="
-        yield Finding(Cause.SILENT_SOURCE, (standstill.sentence, sentence), standstill.source)
+        yield FoundCause(Cause.SILENT_SOURCE, (standstill.sentence, sentence), standstill.source)
     if standstill is not None and standstill.cause in (Cause.FUTURE_TIME, Cause.SAME_TIME):
-        yield Finding(Cause(standstill.cause), (standstill.sentence,), standstill.source)
+        yield FoundCause(Cause(standstill.cause), (standstill.sentence,), standstill.source)
 
 
 def _is_held_by_quiet_split(source: NodeStatus) -> bool:
@@ -212,7 +212,7 @@ def _sources_ahead_of(status: Status, name: str) -> list[str]:
     ]
 
 
-def _pace_symptoms(status: Status, patience: float) -> Iterator[Finding]:
+def _pace_symptoms(status: Status, patience: float) -> Iterator[FoundCause]:
     """Yield the node that slows the run down, and the sources whose backlog grows."""
     sources = [node for node in status.nodes if node.role == "source" and node.state != "ended"]
     slow = None if status.bottleneck_node is None else status.node(status.bottleneck_node)
@@ -220,23 +220,25 @@ def _pace_symptoms(status: Status, patience: float) -> Iterator[Finding]:
         if slow.state == "idle" and not slow.load and _has_full_input(status, slow):
             sentence = f"{slow.name} takes none of the items that wait for it, because its other input gets none"
             evidence = (sentence, bottleneck(status).sentence)
-            yield Finding(Cause.STUCK, evidence, slow.name)
+            yield FoundCause(Cause.STUCK, evidence, slow.name)
             return
         yield _slow_node_symptom(status, slow, sources, patience)
     elif slow is None and status.bottleneck_edge:  # the exchange between shards
         yield _slow_node_symptom(status, None, sources, patience)
     for source in filter(falls_behind, sources):
         if _backlog_age(source) >= LONG_PATIENCES * patience:
-            yield Finding(Cause.LAG_GROWS, (lag_sentence(source),), source.name)
+            yield FoundCause(Cause.LAG_GROWS, (lag_sentence(source),), source.name)
 
 
-def _slow_node_symptom(status: Status, slow: NodeStatus | None, sources: list[NodeStatus], patience: float) -> Finding:
+def _slow_node_symptom(
+    status: Status, slow: NodeStatus | None, sources: list[NodeStatus], patience: float
+) -> FoundCause:
     """Return the symptom for a bottleneck. It is a hint while the backlog is young, or the input is finite."""
     cost = f"it needs {slow.seconds_each:.3g} s for an item" if slow and slow.seconds_each else ""
     sentences = (bottleneck(status).sentence, cost, *sentences_on(status, "lag", "hot"))
     is_young = all(_backlog_age(source) < 2 * patience for source in sources)
     is_hint = is_young or all(map(_has_finite_input, sources))
-    return Finding(Cause.SLOW_NODE, tuple(filter(None, sentences)), slow.name if slow else None, is_hint=is_hint)
+    return FoundCause(Cause.SLOW_NODE, tuple(filter(None, sentences)), slow.name if slow else None, is_hint=is_hint)
 
 
 def _backlog_age(source: NodeStatus) -> float:

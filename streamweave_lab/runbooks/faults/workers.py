@@ -14,7 +14,7 @@ from __future__ import annotations
 from streamweave_lab.runbooks import orders
 from streamweave_lab.runbooks.cluster_drill import ClusterDrill
 from streamweave_lab.runbooks.drill import FireDrill
-from streamweave_lab.runbooks.shards import Committing
+from streamweave_lab.runbooks.shards import KeepsCommitting
 from streamweave_lab.runbooks.waiting import wait_until
 
 
@@ -78,7 +78,7 @@ async def a_host_or_link_has_failed() -> FireDrill:
     await drill.end("service")
     await drill.event("coordinator.took_over")
     await drill.alert("StreamweavePartBroken")
-    await drill.incident.until("all shards commit", Committing())
+    await drill.incident.until("all shards commit", KeepsCommitting())
     return drill.with_parameters(start_standby_command=drill.command("start"))
 
 
@@ -88,8 +88,8 @@ async def add_a_worker() -> FireDrill:
     drill.define_worker("worker-3")
     await drill.end("worker-2")
     await drill.alert("StreamweaveWorkerLost", outlasts_drill=True)
-    # `Committing` holds once each shard saves checkpoints again.
-    await drill.incident.until("the other worker runs all shards", Committing())
+    # `KeepsCommitting` holds once each shard saves checkpoints again.
+    await drill.incident.until("the other worker runs all shards", KeepsCommitting())
     return drill.with_parameters(wanted_workers=2, add_worker_command=drill.command("start", "worker-3"))
 
 

@@ -24,8 +24,8 @@ from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.installation import VERSION, upgrade_advice
 from streamweave_lab.showing import show_error, show_text
 from streamweave_lab.state.class_names import lasting_name, today_name
-from streamweave_lab.state.codec.objects import KINDS_OF_FORMAT_2, Code, NotStorableError, path_to
-from streamweave_lab.state.codec.values import Reader, Writer, encoder
+from streamweave_lab.state.codec.objects import KINDS_OF_FORMAT_2, ExtensionType, NotStorableError, path_to
+from streamweave_lab.state.codec.values import ValueReader, ValueWriter, encoder
 
 FORMAT = 3
 """The newest version of the encoding. Data begins with the oldest version that can hold it, so downgrades work."""
@@ -46,7 +46,7 @@ def encode(value: Any, *, any_class: bool = False, since: int = 1) -> bytes:
 
     Raises: StateError for anything else, naming its type, its place in `value` and a remedy.
     """
-    writer = Writer(any_class=any_class)
+    writer = ValueWriter(any_class=any_class)
     try:
         body = encoder.encode(writer.packable(value))
     except NotStorableError as error:
@@ -69,11 +69,13 @@ def encode_to_compare(value: Any) -> bytes | None:
         return None
 
 
-class _SortingWriter(Writer):
+class _SortingWriter(ValueWriter):
     """Sorts the members of sets, whose order differs between processes."""
 
     def ext(self, code: int, *parts: Any) -> msgspec.msgpack.Ext:
-        return super().ext(code, *(sorted(parts, key=repr) if code in (Code.SET, Code.FROZENSET) else parts))
+        return super().ext(
+            code, *(sorted(parts, key=repr) if code in (ExtensionType.SET, ExtensionType.FROZENSET) else parts)
+        )
 
 
 def decode(data: bytes, *, classes: Iterable[type] = ()) -> Any:
@@ -91,7 +93,7 @@ def decode(data: bytes, *, classes: Iterable[type] = ()) -> Any:
                 f"this state has format {version}, but streamweave_lab {VERSION} reads up to format {FORMAT}; "
                 f"{upgrade_advice()}"
             )
-        return Reader(table, classes).value(body)
+        return ValueReader(table, classes).value(body)
     except StateError:
         raise
     except user_failure() as error:  # whatever a user's code may raise: damaged data can fail in any constructor

@@ -23,7 +23,7 @@ from streamweave_lab.graph.table_form import Form, in_form
 from streamweave_lab.grouping import grouped
 from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.state.codec.sharing import SharedKeys, with_shared_parts
-from streamweave_lab.state.spool import Span
+from streamweave_lab.state.spool import SpoolSpan
 
 ENCODING = "tables"
 
@@ -39,12 +39,12 @@ class TableMark(NamedTuple):
     form: Form
 
 
-class Frame(NamedTuple):
+class DeltaFrame(NamedTuple):
     """One change of a table, or the snapshot. The `content` of a change is [keys, values], encoded or not yet."""
 
     kind: str
     table: int
-    content: bytes | memoryview | Span | Sequence[Any]
+    content: bytes | memoryview | SpoolSpan | Sequence[Any]
 
     def encoded(self) -> bytes:
         """Return the frame as it is stored. Raises: StateError."""
@@ -54,23 +54,23 @@ class Frame(NamedTuple):
 
 def last_frame(snapshot: Any) -> bytes:
     """Return the frame that ends a state. Raises: StateError."""
-    return Frame("snapshot", 0, encode(snapshot)).encoded()
+    return DeltaFrame("snapshot", 0, encode(snapshot)).encoded()
 
 
-def decode_tables(data: bytes | Span) -> Any:
+def decode_tables(data: bytes | SpoolSpan) -> Any:
     """Return the snapshot that is encoded in frames. Raises: StateError."""
-    frames = [*frames_in(data if isinstance(data, Span) else memoryview(data))]
+    frames = [*frames_in(data if isinstance(data, SpoolSpan) else memoryview(data))]
     if not frames or frames[-1].kind != "snapshot":
         raise StateError("this state is damaged: its end is missing", code="damaged")
     return with_tables(_decoded(frames.pop()), frames)
 
 
-def with_tables(snapshot: Any, frames: Iterable[Frame]) -> Any:
+def with_tables(snapshot: Any, frames: Iterable[DeltaFrame]) -> Any:
     """Return a snapshot with its tables in the places of their marks. Raises: StateError."""
     return _fill_marks(snapshot, grouped((frame.table, frame) for frame in frames), SharedKeys())
 
 
-def _fill_marks(value: Any, by_table: Mapping[int, Sequence[Frame]], known: SharedKeys) -> Any:
+def _fill_marks(value: Any, by_table: Mapping[int, Sequence[DeltaFrame]], known: SharedKeys) -> Any:
     kind = type(value)
     if kind is TableMark:
         entries = _replay(by_table.get(value.number, ()), known)
@@ -86,13 +86,13 @@ def _fill_marks(value: Any, by_table: Mapping[int, Sequence[Frame]], known: Shar
     return kind(_fill_marks(part, by_table, known) for part in value) if kind in (list, tuple) else value
 
 
-def _replay(frames: Iterable[Frame], known: SharedKeys) -> dict[Any, Any]:
+def _replay(frames: Iterable[DeltaFrame], known: SharedKeys) -> dict[Any, Any]:
     """Apply the frames of one table in their order, and return its entries."""
     entries: dict[Any, Any] = {}
     for frame in frames:
         keys, values = _decoded(frame)
         keys = known.shared(keys)
-        if isinstance(frame.content, bytes | memoryview | Span):
+        if isinstance(frame.content, bytes | memoryview | SpoolSpan):
             values = with_shared_parts(keys, values)
         if frame.kind != "update":  # "append" deletes too, so that its keys go to the end
             for key in entries.keys() & keys:
@@ -101,12 +101,12 @@ def _replay(frames: Iterable[Frame], known: SharedKeys) -> dict[Any, Any]:
     return entries
 
 
-def _decoded(frame: Frame) -> Any:
+def _decoded(frame: DeltaFrame) -> Any:
     content = frame.content
-    return decode(bytes(content)) if isinstance(content, bytes | memoryview | Span) else content
+    return decode(bytes(content)) if isinstance(content, bytes | memoryview | SpoolSpan) else content
 
 
-def frames_in(data: memoryview | Span) -> Iterator[Frame]:
+def frames_in(data: memoryview | SpoolSpan) -> Iterator[DeltaFrame]:
     """Yield stored frames, without reading their content. Raises: StateError."""
     offset = 0
     while offset < len(data):
@@ -117,4 +117,4 @@ def frames_in(data: memoryview | Span) -> Iterator[Frame]:
             raise StateError(f"this state is damaged at byte {offset}", code="damaged") from None
         start = offset + _HEADER.size
         offset = start + size
-        yield Frame(name, table, data[start:offset])
+        yield DeltaFrame(name, table, data[start:offset])

@@ -13,8 +13,8 @@ from contextlib import suppress
 from threading import Event, Lock
 from typing import TypeVar, cast
 
-from streamweave_lab.state.codec.deltas import Frame, frames_in
-from streamweave_lab.state.spool import IN_MEMORY_BYTES, Span, Spool
+from streamweave_lab.state.codec.deltas import DeltaFrame, frames_in
+from streamweave_lab.state.spool import IN_MEMORY_BYTES, Spool, SpoolSpan
 
 T = TypeVar("T")
 
@@ -32,14 +32,14 @@ class FrameSpool:
         self._spool = Spool()
         self._offsets = [0]
         """Where each frame in the spool begins, and where the last one ends."""
-        self._waiting: deque[Frame] = deque()
+        self._waiting: deque[DeltaFrame] = deque()
         self._new_bytes = 0
         """The size of the frames that were added since the thread last started."""
         self._thread_ended = Event()
         self._thread_ended.set()
         self._moving = Lock()
 
-    def add(self, frame: Frame) -> None:
+    def add(self, frame: DeltaFrame) -> None:
         """Add a frame. If it is not encoded yet, it counts as large, and a thread will encode it."""
         self._waiting.append(frame)
         self.count += 1
@@ -65,15 +65,15 @@ class FrameSpool:
                 self._thread_ended.wait(_LONGEST_WAIT_SECONDS)
             yield
 
-    def encoded(self, numbers: range) -> Span:
+    def encoded(self, numbers: range) -> SpoolSpan:
         """Return some frames as they are stored. This blocks. Raises: StateError if one cannot be encoded."""
         self._move(numbers.stop)
-        return Span(self._spool, self._offsets[numbers.start], self._offsets[numbers.stop])
+        return SpoolSpan(self._spool, self._offsets[numbers.start], self._offsets[numbers.stop])
 
-    def first(self, count: int) -> list[Frame]:
+    def first(self, count: int) -> list[DeltaFrame]:
         """Return the first frames, also those that cannot be encoded."""
         with self._moving:
-            return [*frames_in(Span(self._spool, 0, self._spool.size)), *self._waiting][:count]
+            return [*frames_in(SpoolSpan(self._spool, 0, self._spool.size)), *self._waiting][:count]
 
     def _try_to_move(self, count: int) -> None:
         with suppress(Exception):  # the frame stays, so `encoded` gets the same error

@@ -36,7 +36,7 @@ from streamweave_lab.state.codec.arrays import build_numpy, build_pandas, split_
 from streamweave_lab.state.codec.exceptions import newest_class, split_error
 
 
-class Code:
+class ExtensionType:
     """The numbers of our MessagePack extension types. Stored state has them, so never give one another meaning.
 
     Each holds an array of parts, except INT and STR.

@@ -31,7 +31,7 @@ from streamweave_lab.showing import show
 from streamweave_lab.state.codec.exceptions import restored, storable
 from streamweave_lab.state.codec.objects import (
     Builder,
-    Code,
+    ExtensionType,
     NotStorableError,
     Splitter,
     builder_for,
@@ -50,14 +50,14 @@ CHUNK = 4096
 _SCALARS = frozenset({type(None), bool, int, float, str, bytes})
 _TUPLE = frozenset({tuple})
 _DICT = frozenset({dict})
-_UTC = [Ext(Code.TIMEDELTA, encoder.encode((0, 0, 0))), None]
+_UTC = [Ext(ExtensionType.TIMEDELTA, encoder.encode((0, 0, 0))), None]
 _MAX_MEAN_ROW_FIELDS = 16
 """Wider rows are not encoded a chunk at a time, which would hold the GIL for too long."""
 FACTORIES: dict[str, Any] = {cls.__name__: cls for cls in (list, dict, set, int, float, str, tuple)} | {"": None}
 """The default factories that a stored defaultdict may have: reading calls no others."""
 
 
-class Writer:
+class ValueWriter:
     """Translates one value. `table` lists the classes of the objects in it.
 
     `any_class` also accepts classes that a reader could not find by their names. `within_errors` is the number of
@@ -96,11 +96,11 @@ class Writer:
         if number == len(self.table):  # the first object of this class with these fields
             self.table.append(class_entry(cls, names))
         values.append(number)
-        return Ext(Code.OBJECT, self._array(values))
+        return Ext(ExtensionType.OBJECT, self._array(values))
 
     def _part_of_error(self, part: Any, is_members: bool) -> tuple[bytes, set[str]]:
         """Encode a part of an exception with its own table of classes, so that it alone is lost if one is gone."""
-        writer = Writer(any_class=self._any_class, within_errors=self._within_errors + (0 if is_members else 1))
+        writer = ValueWriter(any_class=self._any_class, within_errors=self._within_errors + (0 if is_members else 1))
         body = writer.packable(part)
         return encoder.encode([writer.table, body]), {entry[0] for entry in writer.table}
 
@@ -108,7 +108,7 @@ class Writer:
         """Return a list, with its items translated if necessary."""
         # Fast paths for a list of flat tuples and a list of flat dicts. The first item says which to try.
         if value and type(value[0]) is tuple and (tuples := _encode_if_all(value, _are_tuples, _ARRAY)) is not None:
-            return Ext(Code.TUPLES, tuples)
+            return Ext(ExtensionType.TUPLES, tuples)
         if value and type(value[0]) is dict and (rows := _encode_if_all(value, _are_rows, _ARRAY)) is not None:
             return Raw(rows)
         return Raw(self._array(value))
@@ -124,34 +124,34 @@ class Writer:
         if (scalars := _encode_if_all(value, _maps_to_scalars, _MAP)) is not None:
             return Raw(scalars)
         if (tuples := _encode_if_all(value, _maps_to_tuples, _MAP)) is not None:
-            return Ext(Code.TUPLE_VALUES, tuples)
+            return Ext(ExtensionType.TUPLE_VALUES, tuples)
         if _encode_if_all(list(value), _are_keys, _ARRAY) is None:
-            return self.ext(Code.PAIRS, *chain.from_iterable(value.items()))
+            return self.ext(ExtensionType.PAIRS, *chain.from_iterable(value.items()))
         return Raw(_encode_in_chunks({key: self.packable(child) for key, child in value.items()}, _MAP))
 
 
-def _write_int(_writer: Writer, value: int) -> Any:
+def _write_int(_writer: ValueWriter, value: int) -> Any:
     if -(2**63) <= value < 2**64:
         return value
-    return Ext(Code.INT, value.to_bytes(value.bit_length() // 8 + 1, "big", signed=True))
+    return Ext(ExtensionType.INT, value.to_bytes(value.bit_length() // 8 + 1, "big", signed=True))
 
 
-def _write_str(_writer: Writer, value: str) -> Any:
+def _write_str(_writer: ValueWriter, value: str) -> Any:
     if value.isascii() or _encode_if_all([value], _are_scalars, _ARRAY):  # it is valid UTF-8
         return value
-    return Ext(Code.STR, value.encode("utf-8", "surrogatepass"))
+    return Ext(ExtensionType.STR, value.encode("utf-8", "surrogatepass"))
 
 
-def _write_datetime(writer: Writer, value: dt.datetime) -> Ext:
+def _write_datetime(writer: ValueWriter, value: dt.datetime) -> Ext:
     when = (value.year, value.month, value.day, value.hour, value.minute, value.second, value.microsecond)
     if value.tzinfo is dt.UTC:  # as in the result of each window; this gives the same bytes sooner
-        return Ext(Code.DATETIME, encoder.encode((*when, value.fold, _UTC)))
-    return writer.ext(Code.DATETIME, *when, value.fold, _storable_zone(value))
+        return Ext(ExtensionType.DATETIME, encoder.encode((*when, value.fold, _UTC)))
+    return writer.ext(ExtensionType.DATETIME, *when, value.fold, _storable_zone(value))
 
 
-def _write_time(writer: Writer, value: dt.time) -> Ext:
+def _write_time(writer: ValueWriter, value: dt.time) -> Ext:
     return writer.ext(
-        Code.TIME, value.hour, value.minute, value.second, value.microsecond, value.fold, _storable_zone(value)
+        ExtensionType.TIME, value.hour, value.minute, value.second, value.microsecond, value.fold, _storable_zone(value)
     )
 
 
@@ -171,46 +171,46 @@ def _storable_zone(value: dt.datetime | dt.time) -> Any:
     raise NotStorableError(value, why)
 
 
-def _write_defaultdict(writer: Writer, value: defaultdict[Any, Any]) -> Ext:
+def _write_defaultdict(writer: ValueWriter, value: defaultdict[Any, Any]) -> Ext:
     factory = getattr(value.default_factory, "__name__", "")
     if factory not in FACTORIES or FACTORIES[factory] is not value.default_factory:
         why = f"a defaultdict of {show(value.default_factory)} cannot be stored; use a plain dict"
         raise NotStorableError(value, why)
-    return writer.ext(Code.DEFAULTDICT, factory, dict(value))
+    return writer.ext(ExtensionType.DEFAULTDICT, factory, dict(value))
 
 
-def _ext_writer(code: int, parts: Callable[[Any], Iterable[Any]]) -> Callable[[Writer, Any], Ext]:
+def _ext_writer(code: int, parts: Callable[[Any], Iterable[Any]]) -> Callable[[ValueWriter, Any], Ext]:
     """Return a function that writes a value as the extension type `code`, holding `parts(value)`."""
     return lambda writer, value: writer.ext(code, *parts(value))
 
 
-def _itself(_writer: Writer, value: Any) -> Any:
+def _itself(_writer: ValueWriter, value: Any) -> Any:
     return value
 
 
-_WRITERS: dict[type, Callable[[Writer, Any], Any]] = {
+_WRITERS: dict[type, Callable[[ValueWriter, Any], Any]] = {
     **dict.fromkeys((type(None), bool, float, bytes), _itself),
     BehindTime: lambda writer, value: writer.packable(value.plain),  # an event time, whose watermark is not stored
     int: _write_int,
     str: _write_str,
-    list: Writer.list,
-    dict: Writer.dict,
-    tuple: _ext_writer(Code.TUPLE, lambda value: value),
-    set: _ext_writer(Code.SET, lambda value: value),
-    frozenset: _ext_writer(Code.FROZENSET, lambda value: value),
+    list: ValueWriter.list,
+    dict: ValueWriter.dict,
+    tuple: _ext_writer(ExtensionType.TUPLE, lambda value: value),
+    set: _ext_writer(ExtensionType.SET, lambda value: value),
+    frozenset: _ext_writer(ExtensionType.FROZENSET, lambda value: value),
     dt.datetime: _write_datetime,
-    dt.date: _ext_writer(Code.DATE, lambda value: (value.year, value.month, value.day)),
+    dt.date: _ext_writer(ExtensionType.DATE, lambda value: (value.year, value.month, value.day)),
     dt.time: _write_time,
-    dt.timedelta: _ext_writer(Code.TIMEDELTA, lambda value: (value.days, value.seconds, value.microseconds)),
-    Decimal: _ext_writer(Code.DECIMAL, lambda value: (str(value),)),
-    Fraction: _ext_writer(Code.FRACTION, lambda value: (value.numerator, value.denominator)),
-    UUID: _ext_writer(Code.UUID, lambda value: (value.bytes,)),
-    complex: _ext_writer(Code.COMPLEX, lambda value: (value.real, value.imag)),
-    bytearray: _ext_writer(Code.BYTEARRAY, lambda value: (bytes(value),)),
-    deque: _ext_writer(Code.DEQUE, lambda value: (value.maxlen, list(value))),
-    array: _ext_writer(Code.ARRAY, lambda value: (value.typecode, value.tolist())),
-    OrderedDict: _ext_writer(Code.ORDERED, lambda value: (dict(value),)),
-    Counter: _ext_writer(Code.COUNTER, lambda value: (dict(value),)),
+    dt.timedelta: _ext_writer(ExtensionType.TIMEDELTA, lambda value: (value.days, value.seconds, value.microseconds)),
+    Decimal: _ext_writer(ExtensionType.DECIMAL, lambda value: (str(value),)),
+    Fraction: _ext_writer(ExtensionType.FRACTION, lambda value: (value.numerator, value.denominator)),
+    UUID: _ext_writer(ExtensionType.UUID, lambda value: (value.bytes,)),
+    complex: _ext_writer(ExtensionType.COMPLEX, lambda value: (value.real, value.imag)),
+    bytearray: _ext_writer(ExtensionType.BYTEARRAY, lambda value: (bytes(value),)),
+    deque: _ext_writer(ExtensionType.DEQUE, lambda value: (value.maxlen, list(value))),
+    array: _ext_writer(ExtensionType.ARRAY, lambda value: (value.typecode, value.tolist())),
+    OrderedDict: _ext_writer(ExtensionType.ORDERED, lambda value: (dict(value),)),
+    Counter: _ext_writer(ExtensionType.COUNTER, lambda value: (dict(value),)),
     defaultdict: _write_defaultdict,
 }
 
@@ -305,7 +305,7 @@ def _maps_to_tuples(value: dict[Any, Any]) -> bool:
 # --- Reading ---
 
 
-class Reader:
+class ValueReader:
     """Translates one value back. `table` lists its classes, which are found by name unless they are in `classes`."""
 
     def __init__(self, table: list[Any], classes: Iterable[type] = ()) -> None:
@@ -322,16 +322,16 @@ class Reader:
             del self._parts  # or each frame of a large state would leave a cycle for the garbage collector
 
     def _ext(self, code: int, data: memoryview) -> Any:
-        if code == Code.INT:
+        if code == ExtensionType.INT:
             return int.from_bytes(data, "big", signed=True)
-        if code == Code.STR:
+        if code == ExtensionType.STR:
             return bytes(data).decode("utf-8", "surrogatepass")
-        if code == Code.TUPLE_VALUES:  # a dict whose values are all tuples
+        if code == ExtensionType.TUPLE_VALUES:  # a dict whose values are all tuples
             return _TUPLE_VALUES.decode(data)
-        if code == Code.TUPLES:  # a list of tuples
+        if code == ExtensionType.TUPLES:  # a list of tuples
             return _TUPLES.decode(data)
         parts = self._parts.decode(data)
-        return self._object(parts) if code == Code.OBJECT else _READERS[code](parts)
+        return self._object(parts) if code == ExtensionType.OBJECT else _READERS[code](parts)
 
     def _object(self, values: list[Any]) -> Any:
         number = values.pop()
@@ -349,7 +349,7 @@ class Reader:
 
     def _part_of_error(self, data: bytes) -> Any:
         table, body = _PART_OF_ERROR.decode(data)
-        return Reader(table, self._classes.values()).value(body)
+        return ValueReader(table, self._classes.values()).value(body)
 
 
 _PART_OF_ERROR = Decoder(tuple[list[Any], Raw])
@@ -381,22 +381,22 @@ def _read_time(parts: list[Any]) -> dt.time:
 
 
 _READERS: dict[int, Callable[[list[Any]], Any]] = {
-    Code.TUPLE: tuple,
-    Code.SET: set,
-    Code.FROZENSET: frozenset,
-    Code.PAIRS: _pairs,
-    Code.DATETIME: _read_datetime,
-    Code.DATE: lambda parts: dt.date(*parts),
-    Code.TIME: _read_time,
-    Code.TIMEDELTA: lambda parts: dt.timedelta(*parts),
-    Code.DECIMAL: lambda parts: Decimal(parts[0]),
-    Code.FRACTION: lambda parts: Fraction(*parts),
-    Code.UUID: lambda parts: UUID(bytes=parts[0]),
-    Code.COMPLEX: lambda parts: complex(*parts),
-    Code.BYTEARRAY: lambda parts: bytearray(parts[0]),
-    Code.DEQUE: lambda parts: deque(parts[1], maxlen=parts[0]),
-    Code.ARRAY: lambda parts: array(*parts),
-    Code.ORDERED: lambda parts: OrderedDict(parts[0]),
-    Code.COUNTER: lambda parts: Counter(parts[0]),
-    Code.DEFAULTDICT: lambda parts: defaultdict(FACTORIES[parts[0]], parts[1]),
+    ExtensionType.TUPLE: tuple,
+    ExtensionType.SET: set,
+    ExtensionType.FROZENSET: frozenset,
+    ExtensionType.PAIRS: _pairs,
+    ExtensionType.DATETIME: _read_datetime,
+    ExtensionType.DATE: lambda parts: dt.date(*parts),
+    ExtensionType.TIME: _read_time,
+    ExtensionType.TIMEDELTA: lambda parts: dt.timedelta(*parts),
+    ExtensionType.DECIMAL: lambda parts: Decimal(parts[0]),
+    ExtensionType.FRACTION: lambda parts: Fraction(*parts),
+    ExtensionType.UUID: lambda parts: UUID(bytes=parts[0]),
+    ExtensionType.COMPLEX: lambda parts: complex(*parts),
+    ExtensionType.BYTEARRAY: lambda parts: bytearray(parts[0]),
+    ExtensionType.DEQUE: lambda parts: deque(parts[1], maxlen=parts[0]),
+    ExtensionType.ARRAY: lambda parts: array(*parts),
+    ExtensionType.ORDERED: lambda parts: OrderedDict(parts[0]),
+    ExtensionType.COUNTER: lambda parts: Counter(parts[0]),
+    ExtensionType.DEFAULTDICT: lambda parts: defaultdict(FACTORIES[parts[0]], parts[1]),
 }

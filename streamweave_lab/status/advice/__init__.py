@@ -9,10 +9,10 @@ from streamweave_lab.status.advice.late import late_offers
 from streamweave_lab.status.advice.offer import Advice
 from streamweave_lab.status.advice.silent import silent_offers
 from streamweave_lab.status.advice.slots import slot_offers
-from streamweave_lab.status.advice.trial import Trial
+from streamweave_lab.status.advice.trial import AdviceTrial
 from streamweave_lab.status.document import Status
 
-__all__ = ["Advice", "Effect", "Trial", "advice_in"]
+__all__ = ["Advice", "AdviceTrial", "Effect", "advice_in"]
 
 
 def advice_in(status: Status) -> tuple[Advice, ...]:

@@ -53,7 +53,7 @@ class Effect:
 
 
 @dataclass(frozen=True)
-class Finding:
+class InterimResult:
     """What a Measurement has found so far."""
 
     verdict: Verdict
@@ -70,13 +70,13 @@ class Measurement(Protocol):
     def text_of(self, value: float) -> str:
         """Return a value of the figure for people."""
 
-    def observe(self, status: Status) -> Finding:
+    def observe(self, status: Status) -> InterimResult:
         """Take a Status of the running graph, in which the change is in force."""
 
     def interrupt(self) -> None:
         """Note that the run was paused or out of reach, so that its time since the last Status says nothing."""
 
-    def conclude(self, status: Status) -> Finding | None:
+    def conclude(self, status: Status) -> InterimResult | None:
         """Return the verdict from what was seen until the run ended or the time was up; None if that is too little."""
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from streamweave_lab.status.advice.effect import Finding, Verdict, frontier_of
+from streamweave_lab.status.advice.effect import InterimResult, Verdict, frontier_of
 from streamweave_lab.status.advice.offer import Advice, offer
 from streamweave_lab.status.diagnosis.standstill import LOSING
 from streamweave_lab.status.document import NodeStatus, Status, item_count
@@ -104,19 +104,19 @@ class LateShare:
     def interrupt(self) -> None:
         """Do nothing: counts of items do not depend on time."""
 
-    def observe(self, status: Status) -> Finding:
+    def observe(self, status: Status) -> InterimResult:
         """Wait until the frontier moves again, and then count through a whole window, at whose end items are late."""
         node = status.node(self._name)
         if self._first is None:
             if not (node.lateness and node.lateness.watermark_stands):
                 self._first = node
-            return Finding("measuring", f"{self._name} waits until event time has caught up with the greater lag")
+            return InterimResult("measuring", f"{self._name} waits until event time has caught up with the greater lag")
         has_window = frontier_of(node) - frontier_of(self._first) >= self._step
         if has_window and self._expected(self._first, node) >= 2 * _FEWEST_ITEMS:
             return self._judge(self._first, node)
-        return Finding("measuring", f"counting the late items of {self._name}")
+        return InterimResult("measuring", f"counting the late items of {self._name}")
 
-    def conclude(self, status: Status) -> Finding | None:
+    def conclude(self, status: Status) -> InterimResult | None:
         """Judge if, without the change, enough of the items since then would have been late."""
         if self._first is None:
             return None
@@ -127,16 +127,16 @@ class LateShare:
         """Return how many items would have come late at the share before the change."""
         return (item_count(last) - item_count(first)) * (self.before or FEW)
 
-    def _judge(self, first: NodeStatus, last: NodeStatus) -> Finding:
+    def _judge(self, first: NodeStatus, last: NodeStatus) -> InterimResult:
         items, late, before = item_count(last) - item_count(first), _missed(last) - _missed(first), self.before or 0.0
         after = late / items
         figures = f"{late:,} of {items:,} items came too late for {self._name}, and {self.text_of(before)} did before"
         if after <= max(_CURED * before, FEW / 2):
-            return Finding("cured", figures, after)
+            return InterimResult("cured", figures, after)
         if after <= _BETTER * before:
-            return Finding("better", f"{figures}; some come later than any had before", after)
+            return InterimResult("better", f"{figures}; some come later than any had before", after)
         verdict: Verdict = "worse" if after > before / _BETTER else "did not help"
-        return Finding(verdict, f"{figures}; they come later and later, so look at their producer", after)
+        return InterimResult(verdict, f"{figures}; they come later and later, so look at their producer", after)
 
 
 def _missed(node: NodeStatus) -> int:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from math import inf
 
 from streamweave_lab.showing import duration, show
-from streamweave_lab.status.advice.effect import Finding, frontier_of
+from streamweave_lab.status.advice.effect import InterimResult, frontier_of
 from streamweave_lab.status.advice.offer import Advice, offer
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lateness.answer import duration_text
@@ -122,7 +122,7 @@ class Standing:
         """Begin again, because a source does not become idle during a pause."""
         self._changed_at = None
 
-    def observe(self, status: Status) -> Finding:
+    def observe(self, status: Status) -> InterimResult:
         """Wait until the windows get further, or another source is named, or the source must long be idle."""
         if self._changed_at is None:
             self._changed_at = status.uptime
@@ -130,14 +130,18 @@ class Standing:
         standstill = status.standstill
         if standstill is not None and standstill.source != self._name and standstill.cause == "silent source":
             after = 0.0 if self._has_moved(status) else stood
-            return Finding("moved", f"{self._name} no longer holds event time back, but {standstill.sentence}", after)
+            return InterimResult(
+                "moved", f"{self._name} no longer holds event time back, but {standstill.sentence}", after
+            )
         if self._has_moved(status):
-            return Finding("cured", f"event time moves again, after it had stood still for {duration(stood)}", 0.0)
+            return InterimResult(
+                "cured", f"event time moves again, after it had stood still for {duration(stood)}", 0.0
+            )
         if status.uptime - self._changed_at > self._patience:
-            return Finding("did not help", f"event time has stood still for {duration(stood)} now", stood)
-        return Finding("measuring", f"waiting for event time to move on without {self._name}")
+            return InterimResult("did not help", f"event time has stood still for {duration(stood)} now", stood)
+        return InterimResult("measuring", f"waiting for event time to move on without {self._name}")
 
-    def conclude(self, status: Status) -> Finding | None:
+    def conclude(self, status: Status) -> InterimResult | None:
         """Return None: the end of a run closes all windows in any case."""
         return None
 

@@ -12,7 +12,7 @@ from math import inf, sqrt
 
 from streamweave_lab.grouping import grouped
 from streamweave_lab.showing import how_many
-from streamweave_lab.status.advice.effect import Finding, items_taken
+from streamweave_lab.status.advice.effect import InterimResult, items_taken
 from streamweave_lab.status.advice.offer import Advice, offer
 from streamweave_lab.status.diagnosis.causes import trouble_of
 from streamweave_lab.status.document import NodeStatus, Status
@@ -204,7 +204,7 @@ def _known_demand(full: FullSlots) -> float | None:
     return full.peak_demand if full.peak_demand is not None and full.peak_demand >= 1.1 else None
 
 
-class Throughput:
+class ThroughputMeasurement:
     """Measures how many items a second come through a node after it has got more slots."""
 
     figure = "items a second"
@@ -235,13 +235,13 @@ class Throughput:
         """Begin again."""
         self._changed = self._first = self._last = None
 
-    def observe(self, status: Status) -> Finding:
+    def observe(self, status: Status) -> InterimResult:
         """Wait for a few rounds of calls, and then count for some more."""
         self._changed = self._changed or status
         if self._first is None:
             if status.uptime - self._changed.uptime >= max(1.5, 2 * self._call_seconds):
                 self._first = status
-            return Finding("measuring", f"the new slots of {self._name} are filling")
+            return InterimResult("measuring", f"the new slots of {self._name} are filling")
         self._last = status
         seconds, calls = self._span(self._first, status)
         has_lasted = seconds >= max(self._least_seconds, 4 * self._call_seconds)
@@ -251,12 +251,14 @@ class Throughput:
         awaits_figures = self._was_falling_behind and (node.load or 0.0) >= _FULL and node.full_slots is None
         if (has_rounds and not awaits_figures) or seconds >= max(60.0, 30 * self._call_seconds):
             return self._judge(self._first, status)
-        return Finding("measuring", f"counting the items that come through {self._name}")
+        return InterimResult("measuring", f"counting the items that come through {self._name}")
 
-    def conclude(self, status: Status) -> Finding | None:
+    def conclude(self, status: Status) -> InterimResult | None:
         """Blame the change if the node has failed the run. Else judge by what was counted while it was running."""
         if status.node(self._name).state == "failed":
-            return Finding("worse", f"{self._name} has failed since it makes more calls at once, and so has the run")
+            return InterimResult(
+                "worse", f"{self._name} has failed since it makes more calls at once, and so has the run"
+            )
         if self._first is None or self._last is None:
             return None
         seconds, calls = self._span(self._first, self._last)
@@ -271,7 +273,7 @@ class Throughput:
         """Return the seconds and the calls between two Statuses."""
         return last.uptime - first.uptime, items_taken(last.node(self._name)) - items_taken(first.node(self._name))
 
-    def _judge(self, first: Status, last: Status) -> Finding:
+    def _judge(self, first: Status, last: Status) -> InterimResult:
         name, node = self._name, last.node(self._name)
         seconds, calls = self._span(first, last)
         failed = node.errors - first.node(name).errors
@@ -282,34 +284,36 @@ class Throughput:
             failed = node.failed_attempts - (first.node(name).failed_attempts or 0)
             calls = results // self._batch + failed
         if self.before is None:
-            return Finding(
+            return InterimResult(
                 "unknown", f"{name} finishes {self.text_of(after)} items a second, and was idle before", after
             )
         figures = f"{name} finishes {self.text_of(after)} items a second, and did {self.text_of(self.before)} before"
         if failed >= 3 and failed >= calls * (_FAILING + 2 * self._failed_before):
             share = f"{failed:,} of {how_many(max(calls, failed), 'call')}"
-            return Finding("worse", f"{share} have failed, so the other side may not take so many; {figures}", after)
+            return InterimResult(
+                "worse", f"{share} have failed, so the other side may not take so many; {figures}", after
+            )
         if (trouble := trouble_of(node)) is not None:
-            return Finding("did not help", f"{figures}; {trouble.text}", after)
+            return InterimResult("did not help", f"{figures}; {trouble.text}", after)
         gain = after / self.before
         other = None if last.bottleneck_node == name else last.bottleneck_node or last.bottleneck_edge
         has_room = (node.load or 0.0) < _FULL
         calls_are_slower = gain < _GAIN and _call_seconds(node) * self._batch >= 2 * self._call_seconds
         if has_room and not (last.bottleneck_node or other) and not calls_are_slower:
-            return Finding("cured", f"{figures}; it keeps up now", after)
+            return InterimResult("cured", f"{figures}; it keeps up now", after)
         # If only the rate speaks for the change, it must be clearly higher. Few calls give a rough one.
         least_gain = _GAIN if other else _least_gain(self._calls_before, calls, self._factor)
         if gain < least_gain:
             why = f"{other} is just as slow" if other else "each call takes longer, so the limit is not in its slots"
-            return Finding(
+            return InterimResult(
                 "worse" if gain < 1 / least_gain else "did not help", f"{figures}; {node.limited_by or why}", after
             )
         if self._was_falling_behind and (demand := _demand(node)) is not None and demand < _KEEPING_UP:
-            return Finding("cured", f"{figures}; it catches up now", after)
+            return InterimResult("cured", f"{figures}; it catches up now", after)
         if other is not None:
-            return Finding("moved", f"{figures}; now {other} is the bottleneck", after)
+            return InterimResult("moved", f"{figures}; now {other} is the bottleneck", after)
         still = "it is still the bottleneck" if has_room else "its slots are still all in use"
-        return Finding("better", f"{figures}; {node.limited_by or still}", after)
+        return InterimResult("better", f"{figures}; {node.limited_by or still}", after)
 
 
 def _call_seconds(node: NodeStatus) -> float:

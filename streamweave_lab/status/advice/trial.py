@@ -1,4 +1,4 @@
-"""Trial: follow a run after the change of an Advice, until it is known what that has brought.
+"""AdviceTrial: follow a run after the change of an Advice, until it is known what that has brought.
 
 This file deals with what can happen to any measurement: the change is not in force yet, the run is paused or ends, or
 another change comes. The figure and the verdict are those of the `Measurement` for the cause.
@@ -10,21 +10,21 @@ from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any
 
-from streamweave_lab.status.advice.effect import Effect, Finding, Measurement
+from streamweave_lab.status.advice.effect import Effect, InterimResult, Measurement
 from streamweave_lab.status.advice.late import LateShare
 from streamweave_lab.status.advice.offer import Advice, Cause, is_in_force
 from streamweave_lab.status.advice.silent import Standing
-from streamweave_lab.status.advice.slots import Throughput
+from streamweave_lab.status.advice.slots import ThroughputMeasurement
 from streamweave_lab.status.document import Status
 
 _MEASUREMENTS: dict[Cause, Callable[[Advice, Status], Measurement]] = {
-    "slots": Throughput,
+    "slots": ThroughputMeasurement,
     "late": LateShare,
     "silent": Standing,
 }
 
 
-class Trial:
+class AdviceTrial:
     """Measures the effect of an Advice. Make it with the Status from just before the change, and show it later ones."""
 
     def __init__(self, advice: Advice, before: Status) -> None:
@@ -35,7 +35,7 @@ class Trial:
         """The configuration with the change; None until that is in force."""
         self._last = before
         """The last Status under that configuration."""
-        self.effect = self._effect_of(Finding("measuring", "the change is on its way"))
+        self.effect = self._effect_of(InterimResult("measuring", "the change is on its way"))
         """The last answer of `observe`."""
 
     def observe(self, status: Status) -> Effect:
@@ -52,10 +52,10 @@ class Trial:
 
     def note_rollback(self, reasons: Sequence[str]) -> Effect:
         """End the measuring, because `verify` has taken the change back for these reasons."""
-        self.effect = self._effect_of(Finding("worse", f"the change was taken back: {'; '.join(reasons)}"))
+        self.effect = self._effect_of(InterimResult("worse", f"the change was taken back: {'; '.join(reasons)}"))
         return self.effect
 
-    def _finding_in(self, status: Status) -> Finding:
+    def _finding_in(self, status: Status) -> InterimResult:
         if status.started_at != self._started_at:
             return self._conclusion("another run has taken its place")
         if status.state in ("draining", "suspending", "stopped", "failed"):
@@ -64,25 +64,27 @@ class Trial:
         if self._settings is None and is_in_force(self.advice, status):
             self._settings = _settings_in(status)
         if self._settings is None:
-            return Finding("measuring", "the change is on its way")
+            return InterimResult("measuring", "the change is on its way")
         if self._settings != _settings_in(status):
             return self._conclusion(
                 "another change came" if is_in_force(self.advice, status) else "the change was undone"
             )
         if status.state != "running" or status.stale_seconds is not None:
             self._measurement.interrupt()
-            return Finding("measuring", "the run is paused" if status.state == "paused" else "the run does not answer")
+            return InterimResult(
+                "measuring", "the run is paused" if status.state == "paused" else "the run does not answer"
+            )
         if _last_pause(status) > _last_pause(self._last):  # it may have begun and ended since the last look
             self._measurement.interrupt()
         self._last = status
         return self._measurement.observe(status)
 
-    def _conclusion(self, why: str) -> Finding:
-        return self._measurement.conclude(self._last) or Finding(
+    def _conclusion(self, why: str) -> InterimResult:
+        return self._measurement.conclude(self._last) or InterimResult(
             "unknown", f"{why} before the effect could be measured"
         )
 
-    def _effect_of(self, finding: Finding) -> Effect:
+    def _effect_of(self, finding: InterimResult) -> Effect:
         measurement = self._measurement
         before, after = measurement.before, finding.after
         before_text, after_text = ("" if value is None else measurement.text_of(value) for value in (before, after))

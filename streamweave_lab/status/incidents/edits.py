@@ -7,7 +7,7 @@ from collections import deque
 from streamweave_lab.showing import cut_to
 from streamweave_lab.status.incidents.incident import Edit
 from streamweave_lab.status.incidents.symptom import Symptom
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.look import StatusLook
 
 _SHORTLY_SECONDS = 60.0
 _SLOW_SECONDS = 300.0
@@ -16,14 +16,14 @@ _SLOW_CAUSES = ("growing state", "near limit", "falling behind", "old data")
 _LOOK_SECONDS = 2.0
 
 
-class Edits:
+class RecentEdits:
     """The latest edits of one run."""
 
     def __init__(self) -> None:
         self._edits: deque[Edit] = deque(maxlen=20)
         self._tunable: object = None
 
-    def follow(self, look: Look) -> None:
+    def follow(self, look: StatusLook) -> None:
         """Note the edits since the last look."""
         status = look.status
         was_tunable, self._tunable = self._tunable, status.tunable

@@ -9,7 +9,7 @@ from streamweave_lab.status.diagnosis.standstill import LOSING, makes_watermarks
 from streamweave_lab.status.document import NodeStatus, SplitsStatus, SplitStatus
 from streamweave_lab.status.incidents.gaps import Gap
 from streamweave_lab.status.shards.splits import quiet_remedy
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.overview import time_text
 
 _LASTING_SECONDS = 6.0
@@ -29,7 +29,7 @@ class EventTimes:
         self._quiet: dict[str, tuple[SplitStatus, float]] = {}
         """By source: a split that was found quiet, and since when. It stays so when event time stops waiting for it."""
 
-    def judge(self, look: Look) -> None:
+    def judge(self, look: StatusLook) -> None:
         """Find the origins whose event time is wrong. Call this after the late items have been found."""
         self._judge_standstill(look)
         for node in filter(makes_watermarks, look.nodes):
@@ -39,7 +39,7 @@ class EventTimes:
                 _judge_clocks(look, node, node.splits)
         _suspect_origins_of_late_items(look)
 
-    def _judge_standstill(self, look: Look) -> None:
+    def _judge_standstill(self, look: StatusLook) -> None:
         """Find a source whose items are late. In a thin stream, a few such items in a row are chance."""
         still = look.status.standstill
         if still is None or still.cause not in LOSING:
@@ -52,7 +52,7 @@ class EventTimes:
         if began is not None and sent - self._losing_from >= _FEWEST_ITEMS:
             look.find(still.cause, still.source, still.sentence, began=began, is_total=True)
 
-    def _judge_stand(self, look: Look, node: NodeStatus) -> None:
+    def _judge_stand(self, look: StatusLook, node: NodeStatus) -> None:
         frontier = node.frontier or 0.0
         gap, sent = self._stands.get(node.name) or (Gap(look.steady_at, frontier), node.sent)
         if node.name in look.silent or node.name in look.with_other_input or node.stands_for is not None:
@@ -83,7 +83,7 @@ class EventTimes:
             )
             look.find("same time", node.name, sentence, began=gap.began, weight=weight, is_total=True)
 
-    def _judge_quiet(self, look: Look, node: NodeStatus, splits: SplitsStatus) -> None:
+    def _judge_quiet(self, look: StatusLook, node: NodeStatus, splits: SplitsStatus) -> None:
         if node.name not in self._quiet:
             return
         then, began = self._quiet[node.name]
@@ -116,7 +116,7 @@ class EventTimes:
                 self._stands[node][0].is_accepted = True
 
 
-def _judge_clocks(look: Look, node: NodeStatus, splits: SplitsStatus) -> None:
+def _judge_clocks(look: StatusLook, node: NodeStatus, splits: SplitsStatus) -> None:
     """Find a split that is ahead of the clock while the source as a whole follows it."""
     wall = look.status.taken_at
     ahead = max(splits.listed, key=lambda each: each.watermark or 0.0, default=None)
@@ -130,7 +130,7 @@ def _judge_clocks(look: Look, node: NodeStatus, splits: SplitsStatus) -> None:
         look.find("time in the future", node.name, sentence)
 
 
-def _suspect_origins_of_late_items(look: Look) -> None:
+def _suspect_origins_of_late_items(look: StatusLook) -> None:
     """Suspect the source whose event times reach a node with late items, if there is only one."""
     late = [each for each in look.findings if each.cause == "late items" and each.node]
     origins = ((time_origins(look.graph, str(each.node)), each) for each in late)

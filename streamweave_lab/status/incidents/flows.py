@@ -13,11 +13,11 @@ from typing import NamedTuple
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.showing import raised_where, show
 from streamweave_lab.status.document import NodeStatus
-from streamweave_lab.status.incidents.levels import Level, Sample, Step
+from streamweave_lab.status.incidents.levels import GrowthSample, Level, LevelShift
 from streamweave_lab.status.incidents.memory import Memory
 from streamweave_lab.status.incidents.symptom import WEIGHTS, Weight
 from streamweave_lab.status.lag import is_behind
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.yields import has_collapsed, matches, may_saturate
 
 _SETTLED_SECONDS = 1800.0
@@ -62,7 +62,7 @@ class _Counters(NamedTuple):
 class _Stepped(NamedTuple):
     counters: _Counters
     level: Level
-    step: Step
+    step: LevelShift
     weight: Weight
 
 
@@ -109,18 +109,18 @@ class Flows:
     def __init__(self) -> None:
         self._levels: dict[str, dict[str, Level]] = {}
         """By node, and by the name of the level."""
-        self._inherited: dict[str, Sample] = {}
+        self._inherited: dict[str, GrowthSample] = {}
         self._normal: dict[str, float] = {}
         self._before_normal: dict[str, Level] = {}
         self._former: dict[str, tuple[float, float]] = {}
         """The level before a change that has settled, and when that was."""
-        self._unusual: dict[str, Step] = {}
+        self._unusual: dict[str, LevelShift] = {}
         """The steps that no habit has excused. That stays so while they last."""
         self._most_since: dict[str, float] = {}
         self._warm_at: dict[str, float] = {}
         """By node: the event time at which its state is as full as it will get."""
 
-    def judge(self, look: Look) -> None:
+    def judge(self, look: StatusLook) -> None:
         """Find the levels that have stepped, and the nodes at which most items fail."""
         if look.at > _FIRST_SECONDS:  # the rest belongs to nodes that are gone
             self._inherited = {}
@@ -175,10 +175,10 @@ class Flows:
         """Begin with the past of an earlier run."""
         self._normal = memory.normal | self._normal
         if wall - memory.at <= _INHERITED_SECONDS:
-            self._inherited = {name: Sample(*each) for name, each in memory.shares.items()}
+            self._inherited = {name: GrowthSample(*each) for name, each in memory.shares.items()}
             self._levels.clear()
 
-    def _levels_of(self, look: Look, node: NodeStatus, counters: list[_Counters]) -> dict[str, Level]:
+    def _levels_of(self, look: StatusLook, node: NodeStatus, counters: list[_Counters]) -> dict[str, Level]:
         """Return the levels of a node. Those whose past no longer applies begin anew."""
         old = self._levels.get(node.name, {})
         has_other_splits = node.splits is not None and old.keys() != {each.name for each in counters}
@@ -199,7 +199,7 @@ class Flows:
                 levels[each.name] = Level(is_volume=is_volume, inherited=inherited if applies else None)
         return levels
 
-    def _has_just_filled(self, look: Look, node: NodeStatus) -> bool:
+    def _has_just_filled(self, look: StatusLook, node: NodeStatus) -> bool:
         """Return whether a node's first entries have just expired. A join only then sends those without a match."""
         state = look.facts[node.name].state
         if state is None or not 0 < state.keeps_for < inf or node.frontier is None:
@@ -209,7 +209,7 @@ class Flows:
         self._warm_at[node.name] = inf
         return True
 
-    def _is_usual(self, look: Look, name: str, level: Level, step: Step) -> bool:
+    def _is_usual(self, look: StatusLook, name: str, level: Level, step: LevelShift) -> bool:
         """Return whether a level was like this at about this time yesterday or a week ago, or before a change."""
         if self._unusual.get(name) is not step:
             now = level.past.level
@@ -221,7 +221,9 @@ class Flows:
             self._unusual[name] = step
         return False
 
-    def _weighed(self, look: Look, node: NodeStatus, counters: _Counters, level: Level, step: Step) -> _Stepped | None:
+    def _weighed(
+        self, look: StatusLook, node: NodeStatus, counters: _Counters, level: Level, step: LevelShift
+    ) -> _Stepped | None:
         """Return the step of a level that is not bad in itself; None if it is not worth reporting."""
         lasted, has_risen = look.steady_at - step.began, level.past.level > step.before.level
         has_settled = lasted > _SETTLED_SECONDS and not _is_collapse(counters, level, step)
@@ -234,7 +236,7 @@ class Flows:
         is_burst = level.is_volume and has_risen and lasted < _BURST_SECONDS
         return _Stepped(counters, level, step, "suspect" if is_burst else "found")
 
-    def _judge_bad(self, look: Look, node: NodeStatus, counters: _Counters, level: Level) -> None:
+    def _judge_bad(self, look: StatusLook, node: NodeStatus, counters: _Counters, level: Level) -> None:
         """Find a share of errors, late items or failed attempts that has risen, or is over a half."""
         name, step = counters.name, level.step
         if step and step.before.level > level.past.level:
@@ -269,7 +271,7 @@ class Flows:
         )
 
 
-def _is_news(look: Look, node: NodeStatus, counters: _Counters, before: Sample, now: Sample) -> bool:
+def _is_news(look: StatusLook, node: NodeStatus, counters: _Counters, before: GrowthSample, now: GrowthSample) -> bool:
     """Return whether a step says something about the items, and not only about the kind of node."""
     has_risen = now.level > before.level
     if counters.cause == "hot key":
@@ -285,11 +287,11 @@ def _is_news(look: Look, node: NodeStatus, counters: _Counters, before: Sample, 
     return sends > _OUTPUT_FACTOR * sent if has_risen else sends < sent / _OUTPUT_FACTOR
 
 
-def _is_collapse(counters: _Counters, level: Level, step: Step) -> bool:
+def _is_collapse(counters: _Counters, level: Level, step: LevelShift) -> bool:
     return counters.kind == "yield" and has_collapsed(step.before.level, level.past.whole, level.past.part)
 
 
-def _find_change(look: Look, node: NodeStatus, stepped: list[_Stepped]) -> None:
+def _find_change(look: StatusLook, node: NodeStatus, stepped: list[_Stepped]) -> None:
     """Make one symptom of the steps of a node that have the same cause."""
     weight = min((each.weight for each in stepped), key=WEIGHTS.index)
     told = [each for each in stepped if each.weight == weight]

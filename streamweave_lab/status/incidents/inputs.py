@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, cast
 
 from streamweave_lab.graph.source import Source
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.look import StatusLook
 
 _OFTEN = 0.3
 _LATELY_SECONDS = 20.0
@@ -23,7 +23,7 @@ class Inputs:
         self._blocked: dict[str, float] = {}
         self._held_at: dict[str, float] = {}
 
-    def follow(self, look: Look) -> None:
+    def follow(self, look: StatusLook) -> None:
         """Fill in `held_back`, `with_other_input` and `in_history` of a look."""
         for node in look.status.nodes:
             if node.role != "source" or node.name in self._ended:

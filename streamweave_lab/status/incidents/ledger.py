@@ -9,7 +9,7 @@ from math import inf
 
 from streamweave_lab.showing import show
 from streamweave_lab.status.document import Status
-from streamweave_lab.status.incidents.edits import Edits
+from streamweave_lab.status.incidents.edits import RecentEdits
 from streamweave_lab.status.incidents.incident import CHANGE, TROUBLE, Edit, IncidentStatus, Mute
 from streamweave_lab.status.incidents.memory import newest_first
 from streamweave_lab.status.incidents.roots import Group
@@ -35,7 +35,7 @@ News = tuple[str, IncidentStatus]
 
 
 @dataclass
-class _Entry:
+class _LedgerEntry:
     incident: IncidentStatus
     seen_at: float
     """When its root was last found."""
@@ -53,11 +53,11 @@ class _Entry:
         return _place_of(self.incident)
 
 
-class Ledger:
+class IncidentLedger:
     """The incidents of one run, and of those before it. Times are wall time in seconds."""
 
     def __init__(self) -> None:
-        self._entries: dict[str, _Entry] = {}
+        self._entries: dict[str, _LedgerEntry] = {}
         self._counts: Counter[Place] = Counter()
         self._waiting: dict[Place, float] = {}
         self._started_at: float | None = None
@@ -69,7 +69,7 @@ class Ledger:
 
     def inherit(self, incidents: Iterable[IncidentStatus], last_at: float) -> None:
         """Add the ended incidents of earlier runs, the last of which went on until `last_at`."""
-        entries = {each.id: _Entry(each, each.ended or each.began) for each in incidents}
+        entries = {each.id: _LedgerEntry(each, each.ended or each.began) for each in incidents}
         for entry in entries.values():
             entry.is_cut_short = entry.seen_at >= last_at - _WAITING_SECONDS
         self._entries = entries | self._entries
@@ -80,7 +80,7 @@ class Ledger:
             if each.id not in self._entries or self._entries[each.id].incident.ended:
                 self._enter(each)
 
-    def follow(self, groups: list[Group], edits: Edits, status: Status) -> Iterator[News]:
+    def follow(self, groups: list[Group], edits: RecentEdits, status: Status) -> Iterator[News]:
         """Take in the groups of one look, and yield the news."""
         now, self._started_at = status.taken_at, status.started_at
         recent = [each for each in self._entries.values() if now - (each.incident.ended or now) <= _RETURN_SECONDS]
@@ -139,12 +139,12 @@ class Ledger:
         entry.incident = replace(incident, muted=mute, ended=now if is_normal else incident.ended)
         return entry.incident, entry.levels if is_normal else ()
 
-    def _enter(self, incident: IncidentStatus) -> _Entry:
-        entry = self._entries[incident.id] = _Entry(incident, incident.began)
+    def _enter(self, incident: IncidentStatus) -> _LedgerEntry:
+        entry = self._entries[incident.id] = _LedgerEntry(incident, incident.began)
         self._counts[entry.place] += 1
         return entry
 
-    def _renew(self, entry: _Entry, new: IncidentStatus, group: Group, now: float) -> str | None:
+    def _renew(self, entry: _LedgerEntry, new: IncidentStatus, group: Group, now: float) -> str | None:
         """Bring an incident up to date, and return what is new about it."""
         old = entry.incident
         is_later = new.after and new.after.at > old.began + group.root.blur + _WAITING_SECONDS
@@ -206,7 +206,7 @@ def _incident_of(group: Group, after: Edit | None) -> IncidentStatus:
     )
 
 
-def _continued_by(new: IncidentStatus, entries: Collection[_Entry]) -> _Entry | None:
+def _continued_by(new: IncidentStatus, entries: Collection[_LedgerEntry]) -> _LedgerEntry | None:
     """Return the incident that goes on: one at the same place, or an open one whose root is now an effect."""
     for entry in entries:
         old = entry.incident
@@ -219,7 +219,7 @@ def _continued_by(new: IncidentStatus, entries: Collection[_Entry]) -> _Entry | 
     return next((each for each in still_open if (each.incident.cause, each.incident.node) in new.symptoms), None)
 
 
-def _is_another(entry: _Entry, new: IncidentStatus) -> bool:
+def _is_another(entry: _LedgerEntry, new: IncidentStatus) -> bool:
     """Return whether an incident at the place of an ended one has another cause, or follows a new edit."""
     old = entry.incident
     if old.ended is None or entry.is_cut_short:
@@ -228,7 +228,7 @@ def _is_another(entry: _Entry, new: IncidentStatus) -> bool:
     return not had_this_cause or (new.after is not None and new.after.kind != "restart" and new.after.at > old.ended)
 
 
-def _is_aftermath(entry: _Entry, group: Group, now: float) -> bool:
+def _is_aftermath(entry: _LedgerEntry, group: Group, now: float) -> bool:
     """Return whether a group is only what is left of an incident whose root has just gone."""
     found = {each.identity for each in group.symptoms if each.weight == "found"}
     return now - entry.seen_at < _AFTERMATH_SECONDS and found <= entry.members

@@ -28,7 +28,7 @@ _SHARE_STEPS = ((1.25, 0.1), (3.0, 0.02))
 """A share must change by one of these factors, and also by its amount."""
 
 
-class Sample(NamedTuple):
+class GrowthSample(NamedTuple):
     """By how much the counters have grown in some seconds."""
 
     seconds: float = 0.0
@@ -40,26 +40,26 @@ class Sample(NamedTuple):
         """The share, or the items a second."""
         return self.part / self.whole if self.whole else 0.0
 
-    def plus(self, other: Sample, weight: float = 1.0) -> Sample:
+    def plus(self, other: GrowthSample, weight: float = 1.0) -> GrowthSample:
         """Return the sum, in which this one has `weight`."""
         seconds, whole, part = self
-        return Sample(seconds * weight + other.seconds, whole * weight + other.whole, part * weight + other.part)
+        return GrowthSample(seconds * weight + other.seconds, whole * weight + other.whole, part * weight + other.part)
 
 
-class Step(NamedTuple):
+class LevelShift(NamedTuple):
     """A level has left its past."""
 
-    before: Sample
+    before: GrowthSample
     began: float
     blur: float
     """It may have begun so many seconds later."""
 
 
-def _total(samples: list[Sample]) -> Sample:
-    return Sample(*map(sum, zip(*samples, strict=True)))
+def _total(samples: list[GrowthSample]) -> GrowthSample:
+    return GrowthSample(*map(sum, zip(*samples, strict=True)))
 
 
-def _way(start: Sample, sample: Sample, end: Sample) -> float:
+def _way(start: GrowthSample, sample: GrowthSample, end: GrowthSample) -> float:
     """Return how much of the way from one level to another a sample has come."""
     return (sample.level - start.level) / (end.level - start.level or 1.0)
 
@@ -67,19 +67,19 @@ def _way(start: Sample, sample: Sample, end: Sample) -> float:
 class Level:
     """Follows one pair of counters."""
 
-    def __init__(self, *, is_volume: bool = False, inherited: Sample | None = None) -> None:
+    def __init__(self, *, is_volume: bool = False, inherited: GrowthSample | None = None) -> None:
         self.is_volume = is_volume
-        self.past = inherited or Sample()
+        self.past = inherited or GrowthSample()
         """After a step it has only what came since."""
-        self.step: Step | None = None
+        self.step: LevelShift | None = None
         """None again when the level is back."""
-        self.latest: tuple[Sample, ...] = ()
+        self.latest: tuple[GrowthSample, ...] = ()
         """The last two samples."""
         self._counters: tuple[float, float, float] | None = None
         self._samples = _FIRST_SAMPLES if inherited else 0
         self._scatter = 0.0
         """The variance of a sample, as a multiple of that which independent items would give."""
-        self._odd: list[Sample] = []
+        self._odd: list[GrowthSample] = []
 
     @property
     def has_past(self) -> bool:
@@ -98,7 +98,7 @@ class Level:
         if then is None or whole < then[1] or part < then[2]:  # a shard may go back
             self._counters = now
             return False
-        sample = Sample(at - then[0], whole - then[1], part - then[2])
+        sample = GrowthSample(at - then[0], whole - then[1], part - then[2])
         items = sample.part and max(sample.part, self.past.level * sample.whole) if self.is_volume else sample.whole
         if items < _SAMPLE_ITEMS or sample.seconds < _SAMPLE_SECONDS / (1 if self._samples >= _FIRST_SAMPLES else 2):
             return False
@@ -116,7 +116,7 @@ class Level:
         steps = ((_VOLUME_FACTOR, 0.0),) if self.is_volume else _SHARE_STEPS
         return any(high > low * factor**relief and high - low >= amount * relief for factor, amount in steps)
 
-    def _take(self, sample: Sample, at: float) -> None:
+    def _take(self, sample: GrowthSample, at: float) -> None:
         has_passed = self._odd and _way(self.past, sample, _total(self._odd[1:] or self._odd)) < 1 / 3
         if has_passed or len(self._odd) >= _MOST_ODD_SAMPLES:
             for each in self._odd:
@@ -137,16 +137,16 @@ class Level:
             return
         since = _total(self._odd[1:])  # the first has some of both levels
         if self.differs(since.level, self.past.level) and self._deviations(since) >= _CERTAIN:
-            self.step = self.step or Step(self.past, at - odd_samples.seconds, self._odd[0].seconds)
+            self.step = self.step or LevelShift(self.past, at - odd_samples.seconds, self._odd[0].seconds)
             self.past, self._odd = since, []
 
-    def _deviations(self, sample: Sample) -> float:
+    def _deviations(self, sample: GrowthSample) -> float:
         """Return by how many standard deviations a sample is off the past."""
         level = self.past.plus(sample).level
         variance = max(1.0, self._scatter) * level * (1 / sample.whole + 1 / self.past.whole)
         return abs(sample.level - self.past.level) / sqrt(variance) if variance else 0.0
 
-    def _learn(self, sample: Sample) -> None:
+    def _learn(self, sample: GrowthSample) -> None:
         if self._samples:
             squared = self._deviations(sample) ** 2 * max(1.0, self._scatter)
             self._scatter += (squared - self._scatter) * max(1 - _MEMORY, 1 / self._samples)

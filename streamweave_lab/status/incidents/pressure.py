@@ -10,7 +10,7 @@ from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
 from streamweave_lab.status.document import NodeStatus
 from streamweave_lab.status.incidents.present import STALL_SECONDS
 from streamweave_lab.status.lag import is_behind, lag_sentence
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.overview import time_text
 from streamweave_lab.status.signals.process import is_starved
 from streamweave_lab.status.text.summary import LONG_SECONDS
@@ -21,7 +21,7 @@ _LEAST_GAIN = 20
 """In items; in seconds if a source does not count its backlog."""
 
 
-def judge_pressure(look: Look) -> None:
+def judge_pressure(look: StatusLook) -> None:
     """Find what holds the run up, and the sources whose lag grows."""
     status = look.status
     starved = max((each.starved or 0.0 for each in status.processes), default=0.0)
@@ -59,7 +59,7 @@ def judge_pressure(look: Look) -> None:
         look.find("slow checkpoint", None, sentence, began=look.steady_at - awaited.seconds)
 
 
-def _judge_lag(look: Look, node: NodeStatus) -> None:
+def _judge_lag(look: StatusLook, node: NodeStatus) -> None:
     """Find a backlog that grows steadily. That of a source which only waits for its next poll does not count."""
     lag = node.backlog_seconds if node.backlog is None else node.backlog
     trends = (each for each in look.trends("lag", node.name, lag) if each.is_rising and each.gain >= _LEAST_GAIN)

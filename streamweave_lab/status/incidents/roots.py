@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from streamweave_lab.grouping import grouped
 from streamweave_lab.status.incidents.symptom import RANKS, Symptom
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.retained_logs import LOG
 
 _WAY_SECONDS = 3.0
@@ -55,7 +55,7 @@ class Group(NamedTuple):
         return self.root, *self.others
 
 
-def groups_of(look: Look, symptoms: Iterable[Symptom]) -> list[Group]:
+def groups_of(look: StatusLook, symptoms: Iterable[Symptom]) -> list[Group]:
     """Return the symptoms by incident. Suspects that explain nothing are left out, and so is what is usual."""
     order = {node.name: index for index, node in enumerate(look.status.nodes)}
     upstream_first = sorted(symptoms, key=lambda each: (order.get(each.node or "", -1), RANKS[each.cause]))
@@ -95,7 +95,7 @@ def _follows(cause: Symptom, effect: Symptom, seconds: float) -> bool:
     return -_AT_ONCE_SECONDS - effect.blur <= effect.since - cause.since <= seconds + cause.blur
 
 
-def _explains(look: Look, cause: Symptom, effect: Symptom) -> bool:
+def _explains(look: StatusLook, cause: Symptom, effect: Symptom) -> bool:
     if cause is effect or cause.cause in _WITHOUT_EFFECTS:
         return False
     if cause.weight == "usual" and effect.cause not in _EXCUSABLE:
@@ -119,7 +119,7 @@ def _explains(look: Look, cause: Symptom, effect: Symptom) -> bool:
     return cause.cause in _HOLDING and _presses(look, cause, effect)
 
 
-def _retains_log(look: Look, cause: Symptom, log: Symptom) -> bool:
+def _retains_log(look: StatusLook, cause: Symptom, log: Symptom) -> bool:
     """Return whether a symptom keeps a source from reading its server's log, or the run from releasing it."""
     if cause.since > log.since:
         return False
@@ -128,7 +128,7 @@ def _retains_log(look: Look, cause: Symptom, log: Symptom) -> bool:
     return cause.cause in _STOPPING_ALL or cause.cause in _HOLDING_ALL or cause.cause == "checkpoint fails"
 
 
-def _presses(look: Look, cause: Symptom, effect: Symptom) -> bool:
+def _presses(look: StatusLook, cause: Symptom, effect: Symptom) -> bool:
     """Return whether backpressure from a node explains a symptom that does not lie downstream of it."""
     after = look.after(str(effect.node))
     if cause.node not in after:  # a join that waits for one input holds the other back
@@ -148,7 +148,7 @@ def _explains_at_its_node(cause: Symptom, effect: Symptom) -> bool:
     return _follows(cause, effect, _SOON_SECONDS if cause.weight == "suspect" else inf)
 
 
-def _holds_up(look: Look, cause: Symptom, effect: Symptom) -> bool:
+def _holds_up(look: StatusLook, cause: Symptom, effect: Symptom) -> bool:
     """Return whether trouble of the whole run explains a symptom."""
     families = cause.place[1], effect.place[1]
     if effect.cause == "slow checkpoint" and families[0] == "loop":
@@ -164,7 +164,7 @@ def _holds_up(look: Look, cause: Symptom, effect: Symptom) -> bool:
     return cause.cause in _STOPPING_ALL and is_slower and _follows(cause, effect, _SHORTLY_SECONDS)
 
 
-def _reaches(look: Look, cause: Symptom, effect: Symptom) -> bool:
+def _reaches(look: StatusLook, cause: Symptom, effect: Symptom) -> bool:
     """Return whether a symptom explains one that lies downstream of it."""
     name = str(effect.node)
     has_stopped = cause.is_total and _follows(cause, effect, inf)

@@ -12,7 +12,7 @@ from streamweave_lab.status.incidents.flows import volume_text
 from streamweave_lab.status.incidents.gaps import Gap
 from streamweave_lab.status.incidents.memory import Memory
 from streamweave_lab.status.incidents.symptom import Weight
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.overview import time_text
 
 _BAD_PORTS = (".error", ".late")
@@ -34,7 +34,7 @@ class Silences:
         self._unusual: dict[str, float] = {}
         """By node: the beginning of a gap that no habit has excused."""
 
-    def judge(self, look: Look) -> None:
+    def judge(self, look: StatusLook) -> None:
         """Find the sources and sinks without items. Note in `look.silent` the sources that have an unusual gap."""
         for edge in look.status.edges:
             if self._moved.get(name := edge.name, (None,))[0] != edge.sent:
@@ -67,7 +67,7 @@ class Silences:
         self._inherited = dict(memory.gaps)
         self._gaps.clear()
 
-    def _follow(self, look: Look, name: str, count: int) -> Gap:
+    def _follow(self, look: StatusLook, name: str, count: int) -> Gap:
         gap = self._gaps.get(name)
         if gap is None or name in look.with_other_input:
             rate, longest = self._inherited.pop(name, (0.0, gap.longest if gap else 0.0))
@@ -77,7 +77,7 @@ class Silences:
             look.habits.note(f"{name}/gap", look.status.taken_at, gap.seconds)
         return gap
 
-    def _weight(self, look: Look, node: NodeStatus, gap: Gap) -> Weight:
+    def _weight(self, look: StatusLook, node: NodeStatus, gap: Gap) -> Weight:
         """Return whether `quiet=` or a habit excuses a gap."""
         if node.name in look.graph._quiet:
             return "found" if _is_overdue(node) else "usual"
@@ -86,7 +86,7 @@ class Silences:
         self._unusual[node.name] = gap.began
         return "found"
 
-    def _judge_source(self, look: Look, node: NodeStatus, gap: Gap) -> None:
+    def _judge_source(self, look: StatusLook, node: NodeStatus, gap: Gap) -> None:
         if not gap.is_unusual and not (_is_overdue(node) and (gap.is_long or node.name in look.graph._quiet)):
             return
         look.silent[node.name] = gap.began
@@ -107,7 +107,7 @@ class Silences:
             hint=hint,
         )
 
-    def _judge_sink(self, look: Look, node: NodeStatus, inputs: _Inputs, sources: list[NodeStatus]) -> None:
+    def _judge_sink(self, look: StatusLook, node: NodeStatus, inputs: _Inputs, sources: list[NodeStatus]) -> None:
         wanted = [edge for edge in inputs.get(node.name, ()) if not edge.source.endswith(_BAD_PORTS)]
         received, offered = sum(edge.received for edge in wanted), sum(each.sent for each in sources)
         gap = self._follow(look, node.name, received)
@@ -127,7 +127,7 @@ class Silences:
             if began == gap.began:
                 self._suspect_where_items_stop(look, inputs, wanted, gap)
 
-    def _suspect_where_items_stop(self, look: Look, inputs: _Inputs, edges: list[EdgeStatus], gap: Gap) -> None:
+    def _suspect_where_items_stop(self, look: StatusLook, inputs: _Inputs, edges: list[EdgeStatus], gap: Gap) -> None:
         """Walk up from a dry sink, along the edges that moved last, to a node that still gets items."""
         while edges:
             edge = max(edges, key=lambda each: self._moved[each.name][1])

@@ -11,8 +11,8 @@ from math import isfinite
 from streamweave_lab.graph.walks import edges_with_times_of, sources_before
 from streamweave_lab.showing import DATES_BEGIN, DATES_END
 from streamweave_lab.status.document import NodeStatus, Status
-from streamweave_lab.status.signals.course import Trend
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.course import SteadyGrowth
+from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.overview import time_text
 
 _HISTORY_SECONDS = 86_400.0
@@ -31,7 +31,7 @@ def age_of(frontier: float, wall: float) -> float | None:
     return max(0.0, wall - frontier) if is_comparable and isfinite(frontier) else None
 
 
-def judge_ages(look: Look) -> None:
+def judge_ages(look: StatusLook) -> None:
     """Note how ages grow, and find the sources that fall behind and the nodes whose data is too old."""
     for node in look.nodes:
         if node.quiet_seconds is not None and node.data_age is not None:
@@ -40,7 +40,7 @@ def judge_ages(look: Look) -> None:
             _judge_declared(look, node, node.max_age)
 
 
-def _judge_origin(look: Look, origin: NodeStatus, age: float) -> None:
+def _judge_origin(look: StatusLook, origin: NodeStatus, age: float) -> None:
     """Judge a source or SetTime by the `age` that it had at its last item. Silence has a diagnosis of its own."""
     advanced_for = max((each.seconds for each in look.trends("frontier", origin.name, origin.frontier)), default=0.0)
     least = 0.0 if ("falling behind", origin.name) in look.standing else _LOST_SECONDS
@@ -65,7 +65,7 @@ def _judge_origin(look: Look, origin: NodeStatus, age: float) -> None:
         look.find("falling behind", origin.name, sentence)
 
 
-def _is_thin(look: Look, origin: NodeStatus, trend: Trend) -> bool:
+def _is_thin(look: StatusLook, origin: NodeStatus, trend: SteadyGrowth) -> bool:
     """Return whether the lost time is only a few gaps between items or batches, which chance explains."""
     if not origin.sent or ("falling behind", origin.name) in look.standing:
         return False
@@ -74,7 +74,7 @@ def _is_thin(look: Look, origin: NodeStatus, trend: Trend) -> bool:
     return rate * trend.gain < _FEWEST_ITEMS * splits or trend.gain < 2 * (origin.quiet_seconds or 0.0)
 
 
-def _works_off_a_burst(look: Look, origin: NodeStatus) -> bool:
+def _works_off_a_burst(look: StatusLook, origin: NodeStatus) -> bool:
     """Return whether the backlog shrinks. The last items of a burst are the oldest, although the run catches up."""
     if ("falling behind", origin.name) in look.standing:  # a small backlog shrinks now and then by chance
         return False
@@ -82,7 +82,7 @@ def _works_off_a_burst(look: Look, origin: NodeStatus) -> bool:
     return sum(look.status.node(name).backlog_growth or 0.0 for name in names) < 0
 
 
-def _judge_declared(look: Look, node: NodeStatus, max_age: float) -> None:
+def _judge_declared(look: StatusLook, node: NodeStatus, max_age: float) -> None:
     age = look.at if node.data_age is None else node.data_age
     allowed = max_age * (_RELIEF if ("old data", node.name) in look.standing else 1)
     if age <= allowed or age - declared_silence(look, node) <= allowed:
@@ -96,7 +96,7 @@ def _judge_declared(look: Look, node: NodeStatus, max_age: float) -> None:
     look.find("old data", node.name, f"{node.name} {what}, and max_age allows {time_text(max_age)}; {remedy}")
 
 
-def declared_silence(look: Look, node: NodeStatus) -> float:
+def declared_silence(look: StatusLook, node: NodeStatus) -> float:
     """Return for how long a source that holds a node back has been silent, if the graph's `quiet=` allows that."""
     names = {node.name, *(each.name for each in sources_before(look.graph, node.name))}
     longest = 0.0

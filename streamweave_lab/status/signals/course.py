@@ -1,4 +1,4 @@
-"""Course: the past of one figure in little memory, and whether it has grown steadily.
+"""TimeSeries: the past of one figure in little memory, and whether it has grown steadily.
 
 Time is cut into slots of 1 s, also into slots of 2 s, 4 s and so on. Of each size the last five are kept, each with its
 lowest value. So a figure that rises and falls looks flat in the long slots, and a leak under it still shows.
@@ -18,7 +18,7 @@ _SLOWEST_AT_LAST = 0.7
 """Likewise in the newest slot. Otherwise it is levelling off."""
 
 
-class Trend(NamedTuple):
+class SteadyGrowth(NamedTuple):
     """Steady growth up to now."""
 
     rate: float
@@ -33,12 +33,12 @@ class Trend(NamedTuple):
         """The growth in that time."""
         return self.rate * self.seconds
 
-    def times(self, factor: float) -> Trend:
+    def times(self, factor: float) -> SteadyGrowth:
         """Return it in another unit."""
         return self._replace(rate=self.rate * factor)
 
 
-class Course:
+class TimeSeries:
     """The values of one figure in about the last week."""
 
     def __init__(self) -> None:
@@ -46,7 +46,7 @@ class Course:
         """By their width: when each was first noted, and its lowest value."""
         self._newest = 0.0
 
-    def follow(self, at: float, value: float) -> list[Trend]:
+    def follow(self, at: float, value: float) -> list[SteadyGrowth]:
         """Note a value, later than all before. Return a trend for each span that has one, the longest first."""
         for width, slots in self._slots.items():
             if not slots or at - slots[-1][0] >= width:
@@ -55,7 +55,7 @@ class Course:
                 slots[-1] = (slots[-1][0], value)
         is_rising, self._newest = value > self._newest, value
         rates = ((_steady_rate(slots, at, value), slots[0][0]) for slots in reversed(self._slots.values()))
-        return [Trend(rate, at - began, is_rising) for rate, began in rates if rate]
+        return [SteadyGrowth(rate, at - began, is_rising) for rate, began in rates if rate]
 
     def gain_in(self, seconds: float) -> float:
         """Return about how much the figure has grown in these last seconds, steadily or not."""

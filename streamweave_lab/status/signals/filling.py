@@ -12,9 +12,9 @@ from typing import NamedTuple
 from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.showing import byte_size
 from streamweave_lab.status.document import NodeStatus, Status
-from streamweave_lab.status.signals.course import Trend
+from streamweave_lab.status.signals.course import SteadyGrowth
 from streamweave_lab.status.signals.figures import Limit
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.overview import amount_text, time_text
 from streamweave_lab.status.signals.retained_logs import FULL_RATIO, LOG, is_large, log_sentence
 
@@ -43,14 +43,14 @@ _LIMIT_NAMES = {"memory": "memory", "disk": "the store's disk", "hold": "its hol
 class _Growth(NamedTuple):
     """How the state of a node grows."""
 
-    trends: list[Trend]
+    trends: list[SteadyGrowth]
     """In bytes."""
     has_new_entries: bool
     goes_on_for: float
     """The seconds until entries leave as fast as they come."""
 
 
-def judge_filling(look: Look) -> None:
+def judge_filling(look: StatusLook) -> None:
     """Note how states grow and when limits are reached, and find those that matter."""
     growths = {node.name: _growth_of(look, node) for node in look.nodes if node.state_keys is not None}
     nearing = {limit: _forecast(look, limit, growths) for limit in look.status.limits}
@@ -67,7 +67,7 @@ def judge_filling(look: Look) -> None:
             _judge_unlimited_log(look, node)
 
 
-def _judge_unlimited_log(look: Look, node: NodeStatus) -> None:
+def _judge_unlimited_log(look: StatusLook, node: NodeStatus) -> None:
     """Find a large log that grows steadily. It stays found until it shrinks."""
     trends = _lasting_growth_of_log(look, look.trends(LOG, node.name, node.retained_log_bytes))
     has_stayed = ("near limit", node.name) in look.standing and look.courses[LOG, node.name].gain_in(_LOG_SECONDS) >= 0
@@ -76,13 +76,13 @@ def _judge_unlimited_log(look: Look, node: NodeStatus) -> None:
         look.find("near limit", node.name, log_sentence(look.status, node, forecast), LOG)
 
 
-def _lasting_growth_of_log(look: Look, trends: list[Trend]) -> list[Trend]:
+def _lasting_growth_of_log(look: StatusLook, trends: list[SteadyGrowth]) -> list[SteadyGrowth]:
     """Leave out the growth between two checkpoints, which each of them takes back."""
     every = look.status.checkpoint and look.status.checkpoint.every
     return [each for each in trends if each.seconds >= max(_LOG_SECONDS, 2 * (every or 0.0))]
 
 
-def _growth_of(look: Look, node: NodeStatus) -> _Growth:
+def _growth_of(look: StatusLook, node: NodeStatus) -> _Growth:
     """Go by the entries, which are exact. If they do not grow, their values may."""
     entries, size = node.state_keys or 1, node.state_bytes or 0
     entry_bytes = _entry_bytes(node)
@@ -101,7 +101,7 @@ def _entry_bytes(node: NodeStatus) -> float:
     return (node.state_bytes or 0) / (node.state_keys or 1)
 
 
-def _forecast(look: Look, limit: Limit, growths: dict[str, _Growth]) -> Trend | None:
+def _forecast(look: StatusLook, limit: Limit, growths: dict[str, _Growth]) -> SteadyGrowth | None:
     """Note when a limit is reached. Return the trend of its use if that is near."""
     trends = look.trends(limit.name, limit.node, limit.used)
     goes_on_for = look.ends_in
@@ -125,7 +125,9 @@ def _forecast(look: Look, limit: Limit, growths: dict[str, _Growth]) -> Trend | 
     return None
 
 
-def _judge_state(look: Look, node: NodeStatus, growth: _Growth, nearing: dict[Limit, Trend | None]) -> None:
+def _judge_state(
+    look: StatusLook, node: NodeStatus, growth: _Growth, nearing: dict[Limit, SteadyGrowth | None]
+) -> None:
     """Note the growth of a node's state, and find it if it fills the memory or the node never forgets."""
     if growth.goes_on_for == inf and growth.trends[0].seconds >= _LASTING_SECONDS:
         look.figures[node.name]["state_growth"] = growth.trends[0].rate * _HOUR
@@ -147,7 +149,7 @@ def _judge_state(look: Look, node: NodeStatus, growth: _Growth, nearing: dict[Li
             return
 
 
-def _matters(look: Look, node: NodeStatus, trend: Trend, left: float) -> bool:
+def _matters(look: StatusLook, node: NodeStatus, trend: SteadyGrowth, left: float) -> bool:
     if _is_near(look, node.name, trend, left):
         return True
     if not node.keeps_for_ever or trend.seconds < _LASTING_SECONDS:
@@ -157,17 +159,17 @@ def _matters(look: Look, node: NodeStatus, trend: Trend, left: float) -> bool:
     return trend.is_rising and (trend.gain >= _MANY_BYTES or _is_foreseeable(trend, left))
 
 
-def _is_near(look: Look, node: str | None, trend: Trend, left: float) -> bool:
+def _is_near(look: StatusLook, node: str | None, trend: SteadyGrowth, left: float) -> bool:
     if look.standing & {("near limit", node), ("growing state", node)}:
         return left <= 4 * _NEAR * trend.seconds
     return trend.is_rising and left <= _NEAR * trend.seconds
 
 
-def _is_foreseeable(trend: Trend, left: float) -> bool:
+def _is_foreseeable(trend: SteadyGrowth, left: float) -> bool:
     return trend.seconds >= _LONG_SECONDS and left <= _FORESEEABLE * trend.seconds
 
 
-def _is_nearly_used_up(look: Look, limit: Limit) -> bool:
+def _is_nearly_used_up(look: StatusLook, limit: Limit) -> bool:
     if limit.unit == "byte" and limit.name != LOG and _room_in(limit) > _AMPLE_BYTES:
         return False
     relief = _RELIEF if ("near limit", limit.node) in look.standing else 0.0
@@ -193,7 +195,7 @@ def _bytes_beside_state(status: Status) -> int:
     return resident - sum(node.state_bytes or 0 for node in status.nodes)
 
 
-def _state_sentence(node: NodeStatus, growth: _Growth, trend: Trend, limit: str, left: float) -> str:
+def _state_sentence(node: NodeStatus, growth: _Growth, trend: SteadyGrowth, limit: str, left: float) -> str:
     unit = node.state_unit or "key"
     if not growth.has_new_entries:
         how, remedy = "keeps ever larger values", "let it keep a summary, or only the newest part"
@@ -207,7 +209,7 @@ def _state_sentence(node: NodeStatus, growth: _Growth, trend: Trend, limit: str,
     return f"{node.name} {how}, and grows by {byte_size(_hourly(trend))} an hour{forecast}; {remedy}"
 
 
-def _limit_sentence(look: Look, limit: Limit, trend: Trend | None, left: float) -> str:
+def _limit_sentence(look: StatusLook, limit: Limit, trend: SteadyGrowth | None, left: float) -> str:
     forecast = _forecast_text(limit.unit, trend, left)
     if limit.name == LOG and limit.node:
         return log_sentence(look.status, look.by_name[limit.node], forecast)
@@ -223,12 +225,12 @@ def _limit_sentence(look: Look, limit: Limit, trend: Trend | None, left: float) 
     return f"{text}; {limit.remedy}" if limit.remedy else text
 
 
-def _forecast_text(unit: str, trend: Trend | None, left: float) -> str:
+def _forecast_text(unit: str, trend: SteadyGrowth | None, left: float) -> str:
     growth = "" if trend is None else f", and grows by {amount_text(_hourly(trend), unit)} an hour"
     return f"{growth}; it is full in about {time_text(left)}" if left < inf else growth
 
 
-def _what_takes_memory(look: Look, trend: Trend) -> str:
+def _what_takes_memory(look: StatusLook, trend: SteadyGrowth) -> str:
     """Name a state that has a share in this growth. Behind an exchange it grows in leaps, so it may have no trend."""
     gains = {
         node.name: _entry_bytes(node) * look.courses["entries", node.name].gain_in(trend.seconds)
@@ -243,6 +245,6 @@ def _what_takes_memory(look: Look, trend: Trend) -> str:
     return f"about {share:.0%} of that growth is the state of {name}; {remedy}"
 
 
-def _hourly(trend: Trend) -> int:
+def _hourly(trend: SteadyGrowth) -> int:
     """Return the growth of an hour, rounded to two digits."""
     return round(float(f"{trend.rate * _HOUR:.2g}"))

@@ -14,12 +14,12 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import Status
-from streamweave_lab.status.incidents.edits import Edits
+from streamweave_lab.status.incidents.edits import RecentEdits
 from streamweave_lab.status.incidents.event_time import EventTimes
 from streamweave_lab.status.incidents.flows import Flows
 from streamweave_lab.status.incidents.incident import IncidentStatus, Mute
 from streamweave_lab.status.incidents.inputs import Inputs
-from streamweave_lab.status.incidents.ledger import Ledger, News
+from streamweave_lab.status.incidents.ledger import IncidentLedger, News
 from streamweave_lab.status.incidents.memory import Memory
 from streamweave_lab.status.incidents.present import symptoms_in
 from streamweave_lab.status.incidents.pressure import judge_pressure
@@ -30,7 +30,7 @@ from streamweave_lab.status.incidents.symptom import WEIGHTS, Identity, Symptom,
 from streamweave_lab.status.signals.ages import judge_ages
 from streamweave_lab.status.signals.figures import Finding, Limit
 from streamweave_lab.status.signals.filling import judge_filling
-from streamweave_lab.status.signals.look import Look, Past, Subject
+from streamweave_lab.status.signals.look import RulesMemory, StatusLook, Subject
 from streamweave_lab.status.signals.rules import Rules
 from streamweave_lab.status.signals.yields import Yields
 
@@ -66,17 +66,17 @@ class Judge:
 
     def __init__(self, graph: Graph) -> None:
         self.judgement = Judgement()
-        self.ledger = Ledger()
+        self.ledger = IncidentLedger()
         self.news: list[News] = []
         """What has happened to incidents at the last look."""
-        self._past = Past(graph)
+        self._past = RulesMemory(graph)
         self._yields = Yields()
         self._rules = Rules()
         self._inputs = Inputs()
         self._silences = Silences()
         self._flows = Flows()
         self._event_times = EventTimes()
-        self._edits = Edits()
+        self._edits = RecentEdits()
         self._uptime = self._running_seconds = self._stalled_seconds = 0.0
         self._seen_events: set[tuple[float, str]] = set()
         self._found: dict[Identity, tuple[Symptom, float]] = {}
@@ -131,7 +131,7 @@ class Judge:
         still_open = (each for each in self.ledger.incidents if each.ended is None)
         self.judgement = self.judgement._replace(incidents=worst_first(still_open))
 
-    def _look_at(self, status: Status, seconds: float) -> Look:
+    def _look_at(self, status: Status, seconds: float) -> StatusLook:
         """Apply all rules."""
         seen, self._seen_events = self._seen_events, {(each.at, each.event) for each in status.events}
         events = [each for each in reversed(status.events) if (each.at, each.event) not in seen]
@@ -140,7 +140,7 @@ class Judge:
         self._stalled_seconds += stalled
         at = self._running_seconds
         standing = {(each.cause, each.node) for each, _ in self._found.values()}
-        look = Look(self._past, status, at, at - self._stalled_seconds, seconds, standing, events)
+        look = StatusLook(self._past, status, at, at - self._stalled_seconds, seconds, standing, events)
         look.findings += symptoms_in(status)
         self._edits.follow(look)
         self._inputs.follow(look)
@@ -155,7 +155,7 @@ class Judge:
         judge_pressure(look)
         return look
 
-    def _with_lingering(self, look: Look) -> list[Symptom]:
+    def _with_lingering(self, look: StatusLook) -> list[Symptom]:
         """Return the symptoms of a look, each once, and those that were found shortly before."""
         wall = look.status.taken_at
         weightiest_first = sorted(look.findings, key=lambda each: WEIGHTS.index(each.weight))
@@ -174,7 +174,7 @@ def _as_of(finding: Finding, unseen_for: float) -> Finding:
     return replace(finding, sentence=f"{finding.sentence} (this may be over)") if is_easing else finding
 
 
-def _patience(finding: Finding, look: Look) -> float:
+def _patience(finding: Finding, look: StatusLook) -> float:
     """Return how long a finding outlasts its cause. A long leak is not over at the first lull in its input."""
     if finding.cause in ("slow node", "slow exchange"):  # queues fill and empty in waves
         return 3 * max(_LINGER_SECONDS, look.seconds)

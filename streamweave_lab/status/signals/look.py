@@ -1,4 +1,4 @@
-"""Look: what the rules of `judge.py` get for one Status, and where they note their results."""
+"""StatusLook: what the rules of `judge.py` get for one Status, and where they note their results."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from streamweave_lab.graph.walks import edges_after
 from streamweave_lab.status.document import EventStatus, NodeStatus, Status
 from streamweave_lab.status.incidents.habits import Habits
 from streamweave_lab.status.incidents.symptom import Symptom
-from streamweave_lab.status.signals.course import Course, Trend
+from streamweave_lab.status.signals.course import SteadyGrowth, TimeSeries
 
 Subject = tuple[str, str | None]
 """The name of a figure, limit or cause, and its node."""
@@ -25,12 +25,12 @@ _LULL_SECONDS = 5.0
 _TIMES_USUAL = 3
 
 
-class Past:
+class RulesMemory:
     """What the rules of one run share from look to look."""
 
     def __init__(self, graph: Graph) -> None:
         self.graph = graph
-        self.courses: defaultdict[Subject, Course] = defaultdict(Course)
+        self.courses: defaultdict[Subject, TimeSeries] = defaultdict(TimeSeries)
         self.habits = Habits()
         self.spans: dict[Subject, tuple[float, float]] = {}
         """When each condition was first and last seen."""
@@ -61,10 +61,10 @@ class Past:
 
 
 @dataclass
-class Look:
+class StatusLook:
     """One look at a running run."""
 
-    past: Past
+    past: RulesMemory
     status: Status
     at: float
     """For how many seconds the run has been running, without its pauses."""
@@ -88,7 +88,7 @@ class Look:
     """By node, and by the field of `NodeStatus`."""
     seconds_left: dict[Subject, float] = field(default_factory=dict)
     findings: list[Symptom] = field(default_factory=list)
-    _trends: dict[Subject, list[Trend]] = field(default_factory=dict)
+    _trends: dict[Subject, list[SteadyGrowth]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         past = self.past
@@ -111,7 +111,7 @@ class Look:
             self.past.downstream[node] = frozenset(edge.target.node.name for edge, _ in edges)
         return self.past.downstream[node]
 
-    def trends(self, figure: str, node: str | None, value: float | None) -> list[Trend]:
+    def trends(self, figure: str, node: str | None, value: float | None) -> list[SteadyGrowth]:
         """Note the value of a figure, and return its trends, the longest first."""
         if value is not None and (figure, node) not in self._trends:
             self._trends[figure, node] = self.courses[figure, node].follow(self.at, value)

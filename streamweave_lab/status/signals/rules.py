@@ -14,7 +14,7 @@ from streamweave_lab.showing import cut_to, how_many
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.incidents.symptom import Symptom
 from streamweave_lab.status.signals.figures import Finding
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.rule_counts import LATEST_ITEMS, RuleStatus
 
 BROKEN_RULE = "broken rule"
@@ -34,7 +34,7 @@ class Rules:
         self._low: dict[str, dict[str, RuleStatus]] = {}
         """By node: the rules that its finding is about."""
 
-    def judge(self, look: Look) -> None:
+    def judge(self, look: StatusLook) -> None:
         """Note the recent shares, and find the nodes with a rule that holds too rarely."""
         for node in look.nodes:
             if recent := [self._recent(node.name, rule, look) for rule in node.rules or () if rule.checked]:
@@ -46,7 +46,7 @@ class Rules:
                     self._low[node.name] = {rule.name: rule for rule in low}
                     look.findings.append(Symptom(**vars(finding_of(node.name, low, look.status.taken_at))))
 
-    def _recent(self, node: str, rule: RuleStatus, look: Look) -> RuleStatus:
+    def _recent(self, node: str, rule: RuleStatus, look: StatusLook) -> RuleStatus:
         marks = self._marks[node, rule.name]
         if not marks or rule.checked < marks[-1][1].checked:  # a shard has gone back
             start = rule if _has_earlier_counts(look.status) else RuleStatus(rule.name, rule.at_least)

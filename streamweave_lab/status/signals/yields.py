@@ -14,7 +14,7 @@ from streamweave_lab.graph.facts import Facts, declared_facts
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import EventStatus, NodeStatus, Status
-from streamweave_lab.status.signals.look import Look
+from streamweave_lab.status.signals.look import StatusLook
 
 NO_MATCHES = "data.no_matches"
 _EXPLAINING = ("data.keys_never_match", "data.row_after_item", "data.no_such_field")
@@ -50,7 +50,7 @@ class Yields:
         self._firsts: dict[str, _Mark] = {}
         """By node: its counters after its first few items. After a resume, these may have matched long before."""
 
-    def judge(self, look: Look) -> None:
+    def judge(self, look: StatusLook) -> None:
         """Note the recent yields, and find the nodes that match nothing."""
         for node in look.nodes:
             if node.judged:
@@ -60,7 +60,7 @@ class Yields:
                 look.figures[node.name]["recent_yield"] = min(1.0, share)
                 self._judge_matches(look, node, now)
 
-    def _judge_matches(self, look: Look, node: NodeStatus, now: _Mark) -> None:
+    def _judge_matches(self, look: StatusLook, node: NodeStatus, now: _Mark) -> None:
         """Find a node that matches nothing, and has matched too little for a past yield."""
         if now.judged <= _SAMPLE and 0 < now.passed < _FEWEST_MISSING:
             self._firsts[node.name] = now
@@ -93,7 +93,7 @@ def has_collapsed(usual: float, judged: float, passed: float) -> bool:
     return usual >= _LITTLE and expected >= _FEWEST_MISSING and passed < expected / _COLLAPSE
 
 
-def _reads_history(look: Look) -> bool:
+def _reads_history(look: StatusLook) -> bool:
     """Return whether the run reads a finite input as fast as it can. That may be sorted, with all matches together."""
     return look.ends_in < inf and look.status.bottleneck is not None
 

@@ -21,7 +21,7 @@ from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.showing import cut_to, how_many
 from streamweave_lab.tables.cells import text_of
 from streamweave_lab.tables.charts.bars import MOST_LABELS, Histogram, LabelBars, side_by_side
-from streamweave_lab.tables.charts.plan import Plan
+from streamweave_lab.tables.charts.plan import ChartPlan
 from streamweave_lab.tables.charts.points import Codes, PointArrays, Points, joined
 from streamweave_lab.tables.charts.thinning import Thinner, Zoom
 from streamweave_lab.tables.charts.values import Floats
@@ -33,7 +33,7 @@ _LONGEST_NAME = 40
 class Texts:
     """All of a drawing except its marks: what is drawn, the names of series and axes, and the note under it."""
 
-    plan: Plan | None = None
+    plan: ChartPlan | None = None
     series: tuple[str, ...] = ()
     labels: tuple[str, ...] = ()
     """What stands under the bars at x = 0, 1, and so on."""

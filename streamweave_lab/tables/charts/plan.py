@@ -49,7 +49,7 @@ class PlotArguments:
 
 
 @dataclass(frozen=True)
-class Plan:
+class ChartPlan:
     """What a chart shows. Without `x` the rows are numbered; bars without `y` count rows."""
 
     kind: str
@@ -102,7 +102,7 @@ def _name_tuple(option: str, given: Any) -> tuple[str, ...] | None:
     return tuple(dict.fromkeys(given))
 
 
-def choose_plan(arguments: PlotArguments, rows: list[Values], *, history: bool, scores: list[Any]) -> Plan:
+def choose_plan(arguments: PlotArguments, rows: list[Values], *, history: bool, scores: list[Any]) -> ChartPlan:
     """Return the plan for these rows, of which there is at least one.
 
     `history` is true if the node keeps all rows in the order of their arrival, and false if it keeps only the current
@@ -134,10 +134,10 @@ def choose_plan(arguments: PlotArguments, rows: list[Values], *, history: bool, 
         is_ordered = scale == "time" or x in ("start", "end") or sample.rises(x, by)
         kind = "line" if history and is_ordered else "points"
     offset = sample.offset(x) if x and scale == "time" else None
-    return Plan(kind, x, scale, y, by, offset)
+    return ChartPlan(kind, x, scale, y, by, offset)
 
 
-def _histogram_plan(arguments: PlotArguments, sample: _Sample, scores: list[Any]) -> Plan:
+def _histogram_plan(arguments: PlotArguments, sample: _Sample, scores: list[Any]) -> ChartPlan:
     by = arguments.by or ()
     if arguments.y:
         counted = arguments.y
@@ -146,7 +146,7 @@ def _histogram_plan(arguments: PlotArguments, sample: _Sample, scores: list[Any]
     else:
         counted = sample.likely_y(by, scores)
     sample.check_numbers("y" if arguments.y else "x", counted, needed=True)
-    return Plan("hist", x=None, scale="number", y=counted, by=by)
+    return ChartPlan("hist", x=None, scale="number", y=counted, by=by)
 
 
 def _choose_x(arguments: PlotArguments, sample: _Sample, history: bool) -> str | None:

@@ -1,8 +1,8 @@
 """Keep every point of a chart in a few arrays, so that each row of its node is read only once.
 
-The chart's `Plan` names the columns: `x`, one or more `y`, and `by`, whose distinct values are the *groups*. Each group
-and `y` column is one *series*. The chart's reader calls `Points.add`; the code that thins points or makes bars reads
-them with `Points.at`. A time window may send a corrected result, whose point then replaces the earlier one.
+The chart's `ChartPlan` names the columns: `x`, one or more `y`, and `by`, whose distinct values are the *groups*. Each
+group and `y` column is one *series*. The chart's reader calls `Points.add`; the code that thins points or makes bars
+reads them with `Points.at`. A time window may send a corrected result, whose point then replaces the earlier one.
 
 A point's *place* is its index among all points. A row's *identity* is what a corrected result has in common with the
 row that it replaces.
@@ -23,7 +23,7 @@ from numpy.typing import NDArray
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.showing import show
-from streamweave_lab.tables.charts.plan import MOST_SERIES, Plan
+from streamweave_lab.tables.charts.plan import MOST_SERIES, ChartPlan
 from streamweave_lab.tables.charts.values import Floats, milliseconds, numbers
 
 Indexes = NDArray[np.intp]
@@ -102,7 +102,7 @@ class Points:
     The series of a point is the number of its group times the number of `y` columns, plus the index of its `y`.
     """
 
-    def __init__(self, plan: Plan, secrets: Secrets, labels: Codes | None = None) -> None:
+    def __init__(self, plan: ChartPlan, secrets: Secrets, labels: Codes | None = None) -> None:
         self.plan = plan
         self._secrets = secrets
         self.per_row = len(plan.y) or 1

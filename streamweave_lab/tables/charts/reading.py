@@ -1,12 +1,12 @@
 """Read the rows of a node into the points of a chart, while the node's run goes on in another thread.
 
-A *pass* brings the points up to date. It goes in steps of some hundred or thousand rows, and `Reader.read` can leave it
-after any step. A `Collect` in this process only appends to a list, so a pass reads just its new items. Any other node
-(`Latest` and `TopK`, which keep items by key, or a copy from workers) is read as a whole in each pass.
+A *pass* brings the points up to date. It goes in steps of some hundred or thousand rows, and `ChartReader.read` can
+leave it after any step. A `Collect` in this process only appends to a list, so a pass reads just its new items. Any
+other node (`Latest` and `TopK`, which keep items by key, or a copy from workers) is read as a whole in each pass.
 
-A row is an `Entry`: (identity, key, item, rank). The node's `Origin` says whether its run has ended, and has `redact`,
-the user's function that hides private data (`show_item` if there is none). A `Plan` says which columns are
-drawn, and how.
+A row is an `Entry`: (identity, key, item, rank). The node's `NodeOrigin` says whether its run has ended, and has
+`redact`, the user's function that hides private data (`show_item` if there is none). A `ChartPlan` says which columns
+are drawn, and how.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ from typing import Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.operators.values.tabular import Origin
+from streamweave_lab.operators.values.tabular import NodeOrigin
 from streamweave_lab.tables.cells import Values, values_of
 from streamweave_lab.tables.charts.drawing import DrawingMaker
-from streamweave_lab.tables.charts.plan import MisfitError, Plan, PlotArguments, choose_plan
+from streamweave_lab.tables.charts.plan import ChartPlan, MisfitError, PlotArguments, choose_plan
 from streamweave_lab.tables.charts.points import Points, hashable
 from streamweave_lab.tables.rows import Entry, entries_of, reader_of, row_count
 
@@ -40,7 +40,7 @@ _PAUSE = 0.0005
 """Seconds between two steps, in which the notebook's event loop can have the GIL."""
 
 
-def plan_for(node: Any, origin: Origin, arguments: PlotArguments) -> Plan | None:
+def plan_for(node: Any, origin: NodeOrigin, arguments: PlotArguments) -> ChartPlan | None:
     """Return the plan for the first and last rows of a node, or None while it has none. Raises: MisfitError."""
     if facts_of(node).keeps == "count":
         raise MisfitError("a Count keeps no items to draw; use a Collect, a Latest or a TopK")
@@ -58,20 +58,20 @@ def plan_for(node: Any, origin: Origin, arguments: PlotArguments) -> Plan | None
     )
 
 
-class Reader:
+class ChartReader:
     """Reads one node for one chart. The chart gets its drawings from `maker`."""
 
     remote_cpu_seconds = 0.0
     """The CPU seconds that the last `read` took in another process. Only a RemoteReader has any."""
 
-    def __init__(self, node: Any, origin: Origin, arguments: PlotArguments) -> None:
+    def __init__(self, node: Any, origin: NodeOrigin, arguments: PlotArguments) -> None:
         self._origin = origin
         self._arguments = arguments
         self._only_grows = facts_of(node).keeps == "all" and not origin.copied
         """Whether the node is a Collect in this process, so that a pass can continue after the last one's items."""
         self._has_corrections = facts_of(node).keeps == "all" and origin.resent
         """Whether a window before the node may send a newer result, which then replaces the older one's point."""
-        self._plan: Plan | None = None
+        self._plan: ChartPlan | None = None
         self._rows_when_planned = 0
         """How many rows the node had when the plan was made."""
         self._items_id = 0
@@ -139,7 +139,7 @@ class Reader:
         self.maker = maker
         self._has_completed_a_pass = True
 
-    def _can_append(self, node: Any, plan: Plan) -> bool:
+    def _can_append(self, node: Any, plan: ChartPlan) -> bool:
         """Return whether the points so far still hold. A node that was restarted has another list of items."""
         if not self._only_grows:
             return False
@@ -148,7 +148,7 @@ class Reader:
         points = None if self.maker is None else self.maker.points
         return points is not None and before == self._items_id and points.plan == plan and points.rows <= self.total
 
-    def _current_plan(self, node: Any) -> Plan | None:
+    def _current_plan(self, node: Any) -> ChartPlan | None:
         """Return the plan. One that rests on less than a full sample is made again when the rows have doubled."""
         full_sample = 2 * _SAMPLE
         has_doubled = self._rows_when_planned < full_sample and self.total >= 2 * self._rows_when_planned
@@ -196,7 +196,7 @@ def _column_getter(rows: list[Values], **defaults: list[Any]) -> Column:
     return column
 
 
-def _identities(items: list[Any], plan: Plan, column: Column) -> list[Any]:
+def _identities(items: list[Any], plan: ChartPlan, column: Column) -> list[Any]:
     """Return an identity for each window result, which a newer result of the same window shares: its key and start.
 
     These come from the unredacted item, because `redact` may make two keys alike; they are never shown. If a later

@@ -21,12 +21,12 @@ LONGEST_READ = 0.4
 
 
 @dataclass(frozen=True)
-class Wanted:
+class WantedDrawing:
     """A drawing that the chart wants: that of all rows, or one with more points in the range `zoom` of x."""
 
     zoom: tuple[float, float] | None
     version: str
-    """The version of the last Change that the chart has got for this drawing; "" if it has none."""
+    """The version of the last DrawingChange that the chart has got for this drawing; "" if it has none."""
 
 
 @dataclass(frozen=True)
@@ -37,7 +37,7 @@ class Request:
     """A random name, by which the server finds what it has sent to this chart before."""
     chart: dict[str, Any]
     """The arguments of `plot`."""
-    wanted: Annotated[list[Wanted], Meta(max_length=MOST_ZOOMS + 1)]
+    wanted: Annotated[list[WantedDrawing], Meta(max_length=MOST_ZOOMS + 1)]
     seconds: Annotated[float, Meta(ge=0, le=LONGEST_READ)]
     """How long the server may read before it answers."""
     anew: bool = False
@@ -45,7 +45,7 @@ class Request:
 
 
 @dataclass(frozen=True)
-class Change:
+class DrawingChange:
     """How a drawing differs from the version `since`, or from nothing if that is ""."""
 
     since: str
@@ -58,7 +58,7 @@ class Change:
 
 
 @dataclass(frozen=True)
-class Answer:
+class ChartAnswer:
     """The answer of GET /chart."""
 
     total: int
@@ -69,7 +69,7 @@ class Answer:
     """Whether all rows were read once, and the server now only reads them again to refresh the chart."""
     used: float
     """The CPU seconds that the answer took."""
-    changes: list[Change]
+    changes: list[DrawingChange]
     """One for each wanted drawing, or none while there is nothing new to draw."""
     misfit: str = ""
     """Why the arguments of `plot` do not fit the rows; "" if they do."""

@@ -5,8 +5,8 @@ A chart draws *marks* (points or bars). It polls with a `Request` that names the
 which marks it last sent for each zoom, under a random version, and sends only the difference. If the chart names
 another version, an answer was lost, and it gets all marks again.
 
-A `Reader` goes over the node's rows in *passes*, and one pass may take several requests. Its `maker` makes the
-drawings, and is None before the first row. An `Origin` ties a node to its run, and knows the secrets to hide.
+A `ChartReader` goes over the node's rows in *passes*, and one pass may take several requests. Its `maker` makes the
+drawings, and is None before the first row. A `NodeOrigin` ties a node to its run, and knows the secrets to hide.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from typing import Any
 from msgspec import to_builtins
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.operators.values.tabular import Origin
+from streamweave_lab.operators.values.tabular import NodeOrigin
 from streamweave_lab.tables.charts.changes import SentMarks
 from streamweave_lab.tables.charts.drawing import Drawing, Texts
 from streamweave_lab.tables.charts.plan import MisfitError, PlotArguments, checked_arguments
-from streamweave_lab.tables.charts.reading import Reader, plan_for
+from streamweave_lab.tables.charts.reading import ChartReader, plan_for
 from streamweave_lab.tables.charts.thinning import Zoom
-from streamweave_lab.tables.remote.changes import Answer, Change, Request, Wanted
+from streamweave_lab.tables.remote.changes import ChartAnswer, DrawingChange, Request, WantedDrawing
 
 
-def misfit(node: Any, origin: Origin, arguments: dict[str, Any]) -> str:
+def misfit(node: Any, origin: NodeOrigin, arguments: dict[str, Any]) -> str:
     """Return why the arguments of `plot` do not fit the rows, or ""."""
     try:
         plan_for(node, origin, _parse_arguments(arguments))
@@ -45,14 +45,14 @@ def _parse_arguments(arguments: dict[str, Any]) -> PlotArguments:
 class ServedChart:
     """Reads one node for one remote chart. Only one thread may use it at a time."""
 
-    def __init__(self, node: Any, origin: Origin, arguments: dict[str, Any]) -> None:
+    def __init__(self, node: Any, origin: NodeOrigin, arguments: dict[str, Any]) -> None:
         self.origin = origin
-        self._reader = Reader(node, origin, _parse_arguments(arguments))
+        self._reader = ChartReader(node, origin, _parse_arguments(arguments))
         self._sent: dict[Zoom | None, tuple[str, SentMarks]] = {}
         """By zoom: the version that was last sent, and its marks."""
 
     def answer(self, present_node: Callable[[], Any], request: Request) -> Any:
-        """Read for about `request.seconds`, and return an Answer that is ready for JSON.
+        """Read for about `request.seconds`, and return a ChartAnswer that is ready for JSON.
 
         `present_node` returns the node as it is now; it is called when a new pass over the rows begins.
         """
@@ -76,13 +76,13 @@ class ServedChart:
         if has_update and not problem and reader.maker is not None:
             changes = [self._change(each, reader.maker.draw(_finite(each.zoom))) for each in request.wanted]
         cpu_seconds = SYSTEM_CLOCK.used_by_thread() - cpu_before
-        return to_builtins(Answer(reader.total, is_complete, reader.is_repeating, cpu_seconds, changes, problem))
+        return to_builtins(ChartAnswer(reader.total, is_complete, reader.is_repeating, cpu_seconds, changes, problem))
 
-    def _lacks(self, wanted: Wanted) -> bool:
+    def _lacks(self, wanted: WantedDrawing) -> bool:
         """Return whether the chart lacks what was last sent to it, such as after a lost answer."""
         return wanted.zoom not in self._sent or self._sent[wanted.zoom][0] != wanted.version
 
-    def _change(self, wanted: Wanted, drawing: Drawing) -> Change:
+    def _change(self, wanted: WantedDrawing, drawing: Drawing) -> DrawingChange:
         """Return how `drawing` differs from the version that the chart has, and remember it as sent."""
         if self._lacks(wanted):
             since, sent_marks = "", SentMarks()  # no earlier version, so all marks count as added
@@ -96,7 +96,7 @@ class ServedChart:
         if (plan := texts.plan) is not None:  # the name of a column may hold a secret
             hide = self.origin.secrets.hide
             plan = replace(plan, x=plan.x and hide(plan.x), y=tuple(map(hide, plan.y)), by=tuple(map(hide, plan.by)))
-        return Change(since, version, replace(texts, plan=plan), removed, added)
+        return DrawingChange(since, version, replace(texts, plan=plan), removed, added)
 
 
 def _finite(zoom: Zoom | None) -> Zoom | None:

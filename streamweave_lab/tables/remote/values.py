@@ -34,7 +34,7 @@ from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of
 from streamweave_lab.graph.items.redaction import redact_error, redact_item, show_item
 from streamweave_lab.operators.top_k import Ranking
 from streamweave_lab.operators.values.dataframes import Table, columns_of, shows_state_views
-from streamweave_lab.operators.values.tabular import Origin
+from streamweave_lab.operators.values.tabular import NodeOrigin
 from streamweave_lab.operators.windows.folds.folds import WindowResult
 from streamweave_lab.operators.windows.window_state import Pane
 from streamweave_lab.showing import show
@@ -69,7 +69,7 @@ class TooLargeError(ValueError):
 # --- In the run's process ---
 
 
-def encoded(node: Any, origin: Origin) -> list[bytes]:
+def encoded(node: Any, origin: NodeOrigin) -> list[bytes]:
     """Return the parts of a JSON document with what may be shown of a node. Raises: TooLargeError."""
     rows = row_count(node)
     if rows > MOST_ROWS:
@@ -90,7 +90,7 @@ def encoded(node: Any, origin: Origin) -> list[bytes]:
     return parts
 
 
-def _redacted(origin: Origin, port: str, item: Any) -> Any:
+def _redacted(origin: NodeOrigin, port: str, item: Any) -> Any:
     return _without_hidden_fields(item if origin.redact is show_item else redact_item(origin.redact, port, item))
 
 
@@ -112,7 +112,7 @@ def _without_hidden_fields(item: Any) -> Any:
     return show(item, MOST_BYTES)  # only its own `repr` knows what to leave out, so send that text
 
 
-def _json_parts(table: Table, origin: Origin) -> Iterator[str]:
+def _json_parts(table: Table, origin: NodeOrigin) -> Iterator[str]:
     """Yield the text of the document in parts, each with at most `_VALUES_PER_CALL` values of a column."""
     yield f'{{"names":{_dumps([_encode_value(name, origin, _MAX_DEPTH) for name in table])},"columns":['
     for place, column in enumerate(table.values()):
@@ -123,7 +123,7 @@ def _json_parts(table: Table, origin: Origin) -> Iterator[str]:
     yield "]}"
 
 
-def _encode_list(values: list[Any], origin: Origin) -> str:
+def _encode_list(values: list[Any], origin: NodeOrigin) -> str:
     """Return a JSON array. Plain values without a secret among them are written in one go, which is much faster."""
     if set(map(type, values)) <= PLAIN_TYPES:
         with suppress(ValueError):  # NaN, or a huge number
@@ -132,12 +132,12 @@ def _encode_list(values: list[Any], origin: Origin) -> str:
     return _dumps([_encode_value(each, origin, _MAX_DEPTH) for each in values])
 
 
-def _has_secret(values: list[Any], origin: Origin) -> bool:
+def _has_secret(values: list[Any], origin: NodeOrigin) -> bool:
     text = " ".join(map(str, values))
     return origin.secrets.hide(text) != text
 
 
-def _encode_value(value: Any, origin: Origin, depth: int) -> Any:
+def _encode_value(value: Any, origin: NodeOrigin, depth: int) -> Any:
     """Return a value as JSON can hold it, with secrets masked. One of a class that is not known here becomes text."""
     hide = origin.secrets.hide
     if isinstance(value, BaseException):

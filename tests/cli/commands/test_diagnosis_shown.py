@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from rich.console import Console
 
 import streamweave_lab as sw
-from streamweave_lab.cli.commands.top.controls import Controls
+from streamweave_lab.cli.commands.top.controls import KeyControls
 from streamweave_lab.cli.commands.top.rates import RatedStatus
 from streamweave_lab.cli.commands.top.view import frame
 from streamweave_lab.cli.main import main
@@ -74,7 +74,7 @@ def test_top_says_where_a_drain_waits_and_whether_it_will_drop_items(timeout: fl
 
 
 def test_top_warns_before_a_drain_that_would_drop_items_and_offers_enough_time(stocked: sw.LocalRun) -> None:
-    controls = Controls(stocked, drain_timeout=5)
+    controls = KeyControls(stocked, drain_timeout=5)
     controls.press("d")
     offered = re.search(r"w: allow (\d+) s .* items will be dropped after 5 s", controls.footer().plain)
     assert offered is not None

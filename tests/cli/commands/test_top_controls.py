@@ -7,7 +7,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import Wait
-from streamweave_lab.cli.commands.top.controls import Controls, result_of
+from streamweave_lab.cli.commands.top.controls import KeyControls, result_of
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded
 from streamweave_lab.http.client import decoding
 from streamweave_lab.jupyter.magics import sentence
@@ -37,7 +37,7 @@ def run(tmp_path):
     file.write_text("schema_version = 1\n")
     enough = sw.Filter("enough", lambda n, config: n >= config.least, config=KeysConfig)
     run = sw.Graph("keys", Quiet("quiet") >> enough >> sw.Count("all")).start(KeysConfig.load(file), host="thread")
-    yield run, file, Controls(run, drain_timeout=5)
+    yield run, file, KeyControls(run, drain_timeout=5)
     run.ask("stop").result(60)
 
 
@@ -122,7 +122,7 @@ def test_the_end_of_a_lossy_drain_counts_what_nodes_held_as_well_as_what_edges_d
         report = await ended.drain(timeout=1)
         assert report.dropped["hang"] > 0
         lost = f"{sum(report.dropped.values()):,} items"
-        footer = Controls(ended, 1).footer().plain
+        footer = KeyControls(ended, 1).footer().plain
         assert mentions(footer, "the drain ran out of time", lost=lost)
         assert all(f"{items:,} in {place}" in sentence(ended.status()) for place, items in report.dropped.items())
 

@@ -12,7 +12,14 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.exchange import Marks, Receive
-from streamweave_lab.cluster.exchange.blocks import Block, End, Entry, ReadAt, decode_entries, encode_entries
+from streamweave_lab.cluster.exchange.blocks import (
+    Entry,
+    ExchangeBlock,
+    ReadAt,
+    SenderEnd,
+    decode_entries,
+    encode_entries,
+)
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.writer import Commit
@@ -132,7 +139,7 @@ class Sent:
 
     def promises(self, sender: int, *entries: Entry) -> list[float | None]:
         self.number += 1
-        commit = Commit(Cut("graph", 1, "interval", {}), [("edge", 0, Block(self.number, entries))])
+        commit = Commit(Cut("graph", 1, "interval", {}), [("edge", 0, ExchangeBlock(self.number, entries))])
         self.log.commit(sender, self.log.take_over(sender), commit)
         answer = self.receive.poll(10)
         return [mark.time for mark in answer] if isinstance(answer, list) else []
@@ -142,7 +149,7 @@ class Sent:
 def test_a_later_run_remembers_what_each_sender_had_promised(before: Watermark, promised: float) -> None:
     sent = Sent("own")
     sent.promises(0, Watermark(5))
-    sent.promises(1, before, End(1))
+    sent.promises(1, before, SenderEnd(1))
     state = sent.receive.snapshot()
     sent.begin(2)
     sent.receive.restore(state)
@@ -173,5 +180,7 @@ def test_small_batches_and_their_watermarks_are_joined() -> None:
 
 def test_failures_and_the_times_of_rows_survive_encoding() -> None:
     failure = sw.Failure("parse", {"a": 1}, KeyError("b"), 2.0)
-    batch, mark, end = decode_entries(encode_entries([Batch([failure], [BehindTime(2)]), Watermark(None), End(3)]))
-    assert (repr(batch.items), batch.times, mark.time, end) == (repr([failure]), [2.0], None, End(3))
+    batch, mark, end = decode_entries(
+        encode_entries([Batch([failure], [BehindTime(2)]), Watermark(None), SenderEnd(3)])
+    )
+    assert (repr(batch.items), batch.times, mark.time, end) == (repr([failure]), [2.0], None, SenderEnd(3))

@@ -11,8 +11,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge
-from streamweave_lab.cluster.exchange import Outgoing, Route, Send
-from streamweave_lab.cluster.exchange.flow import Allowance, Credit, Passage
+from streamweave_lab.cluster.exchange import Outgoing, Send, ShardRoute
+from streamweave_lab.cluster.exchange.flow import Allowance, Credit, FlowPassage
 from streamweave_lab.cluster.exchange.flow_control import FlowControl
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.plan.spread import plan_spread
@@ -142,7 +142,7 @@ def test_a_credit_counts_for_fewer_items_if_they_are_large(letters: int, is_full
     outgoing.seal("edge", 1, {0: [Batch([str(n) * letters for n in range(10)])]})
     outgoing.up_to("edge", 1)
     outgoing.drop("edge", 1)
-    flow = FlowControl("edge", outgoing, Route(0, senders=1, capacity=None), receivers=1, now=lambda: 0.0)
+    flow = FlowControl("edge", outgoing, ShardRoute(0, senders=1, capacity=None), receivers=1, now=lambda: 0.0)
     flow.add(5000 if is_full else 200_000)
     flow.update()
     assert flow.is_full == is_full
@@ -247,7 +247,7 @@ def test_blocks_without_items_are_not_waited_for() -> None:
 
 
 def test_items_have_passed_only_when_what_came_of_them_on_later_edges_is_read_too() -> None:
-    passage = Passage(later_hops=1)
+    passage = FlowPassage(later_hops=1)
     passage.departed(1, sent=10)
     passage.departed(2, sent=25)
     passage.learn(2, {("later", 3): (7, 9)})

@@ -12,7 +12,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.coordinator.flow_limits import has_backlog
-from streamweave_lab.cluster.exchange import Outgoing, Route
+from streamweave_lab.cluster.exchange import Outgoing, ShardRoute
 from streamweave_lab.cluster.exchange.flow import Credit
 from streamweave_lab.cluster.exchange.flow_control import FlowControl
 from streamweave_lab.cluster.messages import pack, unpack
@@ -140,7 +140,7 @@ def test_only_a_temporary_store_does_not_wait_for_the_disk_also_in_a_worker(tmp_
 def test_more_items_may_be_unread_only_in_narrow_columns(has_columns, item_bytes, most):
     outgoing = Outgoing()
     outgoing.allowances["edge"], outgoing.item_bytes["edge"] = 1_500_000, item_bytes
-    flow = FlowControl("edge", outgoing, Route(0, 1, None, has_columns=has_columns), 1, lambda: 0.0)
+    flow = FlowControl("edge", outgoing, ShardRoute(0, 1, None, has_columns=has_columns), 1, lambda: 0.0)
     for items, is_full in ((most - 1, False), (1, True)):
         flow.add(items)
         flow.update()

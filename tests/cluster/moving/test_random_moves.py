@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.moving import UnsettledError
-from streamweave_lab.testing.random_nodes import Version
+from streamweave_lab.testing.random_nodes import NumberedConfig
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.cluster.moving.stages import Journey, Stage
 from tests.examples import examples
@@ -27,7 +27,7 @@ stages = st.builds(
 @settings(max_examples=examples(4))
 @given(sketches(), st.lists(stages, min_size=1, max_size=3), st.sampled_from([None, 4]))
 def test_moves_of_a_random_graph_change_nothing(sketch: Sketch, way: list[Stage], last: int | None) -> None:
-    assert sketch.found(Journey(Version()).go(sketch.graph(), *way, Stage(last))) == sketch.expected()
+    assert sketch.found(Journey(NumberedConfig()).go(sketch.graph(), *way, Stage(last))) == sketch.expected()
 
 
 def with_more_nodes(graph: sw.Graph, places: set[int]) -> sw.Graph:
@@ -42,7 +42,7 @@ def with_more_nodes(graph: sw.Graph, places: set[int]) -> sw.Graph:
 @settings(max_examples=examples(4))
 @given(sketches(), st.lists(st.tuples(stages, st.sets(st.integers(0, 6))), min_size=2, max_size=4))
 def test_nodes_that_come_and_go_between_the_stages_lose_nothing(sketch: Sketch, way: list[Any]) -> None:
-    journey = Journey(Version())
+    journey = Journey(NumberedConfig())
     for stage, places in (*way[:-1], (Stage(way[-1][0].shards), way[-1][1])):
         try:
             run = journey.go(with_more_nodes(sketch.graph(), places), stage)

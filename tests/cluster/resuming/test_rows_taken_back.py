@@ -17,7 +17,7 @@ import pyarrow.parquet as pq
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.connector_base.driver.handover import Handover
+from streamweave_lab.connector_base.driver.handover import SinkHandover
 from streamweave_lab.connectors import CSVFile, JSONLinesFile, Lines, ParquetFile, PostgresTable, SQLiteTable
 from streamweave_lab.errors import RunFailedError
 from tests.cluster.resuming.words import as_row, ask, one_more, said
@@ -162,7 +162,7 @@ def test_a_run_that_dies_at_any_step_of_going_back_leaves_the_rest_to_the_next(s
     outputs = Outputs(site, only=["lines-out", "rotated", "parquet", "csv", "sqlite"])
     outputs.save(saved)
     outputs.go_wrong(3, 0, 1)
-    take_back, fsync, resume = Handover._take_back, os.fsync, "before"
+    take_back, fsync, resume = SinkHandover._take_back, os.fsync, "before"
     for allowed in count(1, 3):
         syncs = count()
 
@@ -175,7 +175,7 @@ def test_a_run_that_dies_at_any_step_of_going_back_leaves_the_rest_to_the_next(s
             monkeypatch.setattr(os, "fsync", dying_fsync)
             take_back(handover, given_up)
 
-        monkeypatch.setattr(Handover, "_take_back", dying)
+        monkeypatch.setattr(SinkHandover, "_take_back", dying)
         try:
             run = outputs.start(back if allowed % 2 else then, resume=resume)
         except RunFailedError:
@@ -189,7 +189,7 @@ def test_a_run_that_dies_at_any_step_of_going_back_leaves_the_rest_to_the_next(s
         if next(syncs) <= allowed or allowed > 40:
             break
     assert allowed > 4, "several runs have died"
-    monkeypatch.setattr(Handover, "_take_back", take_back)
+    monkeypatch.setattr(SinkHandover, "_take_back", take_back)
     outputs.finish(then, resume=True)
     outputs.check()
 

@@ -17,7 +17,7 @@ import streamweave_lab as sw
 from streamweave_lab.cluster.coordinator.heartbeats import Member
 from streamweave_lab.cluster.coordinator.roster import KnownShard, Roster
 from streamweave_lab.cluster.exchange import block_reader
-from streamweave_lab.cluster.messages import Job, Orders, pack_job
+from streamweave_lab.cluster.messages import Job, ShardOrders, pack_job
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.pacing import changes, contention, idle, pacer
 from streamweave_lab.cluster.shard.tables import ShardLog
@@ -129,7 +129,7 @@ async def working(
     worker = Worker(Job(plan, None, store, every))
     worker.log.next_run()
     run = worker.log.begin(plan, False, 0)
-    worker.host.follow(Orders(1, is_begun=True))
+    worker.host.follow(ShardOrders(1, is_begun=True))
     lives = [asyncio.create_task(worker.host.run(run, number)) for number in range(shards)]
     try:
         await until(lambda: all(worker.commits()))

@@ -8,7 +8,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.exchange import block_reader
-from streamweave_lab.cluster.messages import Orders
+from streamweave_lab.cluster.messages import ShardOrders
 from streamweave_lab.errors import StateError
 from tests.cluster.shard.test_at_rest import INBOX, counting, quickly, working  # noqa: F401 - a fixture
 from tests.waiting import until
@@ -30,7 +30,7 @@ def test_items_arrive_while_the_coordinator_says_that_the_sources_have_a_backlog
     async def main():
         async with working(counting(), sw.SqliteStore(tmp_path / "state.db"), every=None) as worker:
             assert not worker.host.reader.has_backlog
-            worker.host.follow(Orders(1, has_backlog=True, is_begun=True))
+            worker.host.follow(ShardOrders(1, has_backlog=True, is_begun=True))
             assert worker.host.reader.has_backlog
             INBOX.extend(range(3))
             await until(lambda: worker.arrived() == 3)

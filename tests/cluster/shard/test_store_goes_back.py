@@ -19,7 +19,7 @@ import psycopg
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.messages import Job, Orders
+from streamweave_lab.cluster.messages import Job, ShardOrders
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard import hosted_shard
 from streamweave_lab.cluster.shard.tables import ShardLog
@@ -175,7 +175,7 @@ def test_resting_shards_start_again_at_once_and_never_reuse_a_lost_epoch(
             replicas = [database.copy() for _ in range(4)]
             INBOX.extend(range(8))
             await worker.rested()
-            worker.host.follow(Orders(2, wanted, is_begun=True))
+            worker.host.follow(ShardOrders(2, wanted, is_begun=True))
 
             def are_in(epoch: int) -> bool:
                 answers = [shard.answer() for shard in worker.host.shards.values()]
@@ -205,7 +205,7 @@ def test_a_large_state_goes_back_with_its_pieces_also_in_a_drain(database: Repli
                 await until(lambda: epochs(worker) == [2])
                 INBOX.extend(range(5000))
                 await worker.rested()
-            worker.host.follow(Orders(2, "drain"))
+            worker.host.follow(ShardOrders(2, "drain"))
             shard = worker.host.shards[0]
             await until(lambda: shard.last_status)
             assert shard.last_status.state == "stopped"
@@ -245,7 +245,7 @@ def test_a_shard_leaves_without_an_end_while_its_store_is_silent(
         async with working(counting(), database.store, shards=1) as worker:
             shard = worker.host.shards[0]
             monkeypatch.setattr(ShardLog, write, hang)
-            worker.host.follow(Orders(2, "suspend", seconds=600))
+            worker.host.follow(ShardOrders(2, "suspend", seconds=600))
             await until(asked.is_set)
             if how == "abandon":
                 shard.abandon()

@@ -14,7 +14,7 @@ import streamweave_lab as sw
 from streamweave_lab.cluster import dask, worker
 from streamweave_lab.cluster.cluster_run import ClusterRun
 from streamweave_lab.cluster.coordinator import config_target, repairs
-from streamweave_lab.cluster.messages import Job, Orders
+from streamweave_lab.cluster.messages import Job, ShardOrders
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.hosted_shard import HostedShard
 from tests.cluster.shard.test_at_rest import Worker
@@ -171,7 +171,7 @@ def test_a_shard_that_starts_without_any_orders_has_the_tuning_from_the_store(st
         with here.log.store.transaction() as db:
             here.log.order_in(db, run, "run", 2, {"tune": {"tax": {"concurrency": 16}}})
         if is_late_for_the_start:
-            here.host.follow(Orders(1, is_begun=True))
+            here.host.follow(ShardOrders(1, is_begun=True))
         else:
             life = asyncio.create_task(here.host.run(run, 1))
         await until(lambda: here.host.shards and here.host.shards[1].answer().status)

@@ -12,7 +12,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cluster.exchange.flow import Credit
-from streamweave_lab.cluster.messages import Orders
+from streamweave_lab.cluster.messages import ShardOrders
 from streamweave_lab.cluster.shard.pacing import pacer
 from streamweave_lab.connector_base.splits import splits
 from streamweave_lab.connector_base.splits.in_splits import part_of
@@ -69,7 +69,7 @@ def test_shards_that_are_far_ahead_need_not_wait_for_rare_commits(
 def test_a_shard_that_is_taken_over_without_credits_sends_as_much_as_before(tmp_path: Path) -> None:
     async def main() -> None:
         async with working(counting(), sw.SqliteStore(tmp_path / "state.db")) as first:
-            first.host.follow(Orders(2, is_begun=True, credits={"inbox.out.to.count.in": Credit(5000)}))
+            first.host.follow(ShardOrders(2, is_begun=True, credits={"inbox.out.to.count.in": Credit(5000)}))
             INBOX.extend(range(10))
             await first.rested()
             first.host.shards[0].abandon()

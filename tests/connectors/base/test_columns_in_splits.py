@@ -6,15 +6,15 @@ import pytest
 from streamweave_lab.columns.batch import Block, Columns
 from streamweave_lab.connector_base.splits.facts import describe_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
-from streamweave_lab.connector_base.splits.split import Refused
-from streamweave_lab.graph.on_columns import GivesColumns, Wanted
+from streamweave_lab.connector_base.splits.split import UndecodedInput
+from streamweave_lab.graph.on_columns import GivesColumns, WantedColumns
 from streamweave_lab.graph.source import END
 
 
 class Given(InSplits, GivesColumns):
     """Each split is a list of steps, each step a list of pieces. A range stands for columns."""
 
-    _columns_wanted = Wanted(frozenset(), becomes_rows=False)
+    _columns_wanted = WantedColumns(frozenset(), becomes_rows=False)
 
     def __init__(self, *splits):
         super().__init__("given")
@@ -30,7 +30,7 @@ class Given(InSplits, GivesColumns):
         for pieces in steps:
             for piece in pieces:
                 items = self.columns(piece) if isinstance(piece, range) else piece
-                split.put(items, piece[0], has_refused=Refused in map(type, piece))
+                split.put(items, piece[0], has_refused=UndecodedInput in map(type, piece))
             yield 0
         split.has_ended = True
 
@@ -82,6 +82,6 @@ def test_a_split_knows_how_much_of_its_columns_was_sent():
 
 
 def test_what_is_refused_between_columns_does_not_turn_them_into_rows():
-    source = Given([[range(5), [Refused("bad", ValueError()), 5], range(6, 9)]])
+    source = Given([[range(5), [UndecodedInput("bad", ValueError()), 5], range(6, 9)]])
     batches = source.polled(100)
     assert ([len(each) for each in batches], source.refused, source.made) == ([5, 1, 3], ["bad"], 0)

@@ -14,13 +14,13 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.connector_base.splits.split import Refused
+from streamweave_lab.connector_base.splits.split import UndecodedInput
 from streamweave_lab.connectors import CSV
 from streamweave_lab.connectors.files.byte_input import LocalInput
 from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.formats.csv import blocks
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.on_columns import NeedsRows, Wanted
+from streamweave_lab.graph.on_columns import NeedsRows, WantedColumns
 from tests.connectors.following import Following, append
 from tests.examples import few_or_many
 
@@ -55,7 +55,7 @@ class Reader:
     def __init__(self, path, wanted=None, state=None, added=None, **options):
         self.source = source = CSV("rows", path, **options)
         if wanted is not None:
-            source._columns_wanted = Wanted(frozenset(wanted), False)
+            source._columns_wanted = WantedColumns(frozenset(wanted), False)
             assert source._why_rows(source._columns_wanted) is None
         parser = source._new_parser()
         parser.added = added or {}
@@ -89,7 +89,9 @@ class Reader:
 
 def shown(batches):
     """Return texts that tell 1 from 1.0, and one zone from another."""
-    return [repr((each.raw, each.error) if type(each) is Refused else each) for items in batches for each in items]
+    return [
+        repr((each.raw, each.error) if type(each) is UndecodedInput else each) for items in batches for each in items
+    ]
 
 
 def check_columns(columns, names):
@@ -318,7 +320,7 @@ class Money(TypedDict):
 @pytest.mark.parametrize("types", [Checked, OwnInit, Needy, Described, Model, Positive, Money])
 def test_a_class_that_may_check_or_change_values_gives_rows(tmp_path, types):
     (path := tmp_path / "rows.csv").write_text("n\n1\n")
-    assert types.__name__ in CSV("rows", path, types=types)._why_rows(Wanted(frozenset("n"), False))
+    assert types.__name__ in CSV("rows", path, types=types)._why_rows(WantedColumns(frozenset("n"), False))
 
 
 class OnRows(CSV):
@@ -354,7 +356,7 @@ def test_a_folder_gives_the_same_windows_and_refusals_on_columns_and_the_status_
 def test_a_followed_file_gives_columns_when_much_has_come_and_resumes_with_each_row_once(tmp_path):
     (path := tmp_path / "rows.csv").write_text("n,text\n" + "".join(f"{n},a\n" for n in range(500)))
     source = CSV("rows", path, types="guess", follow=True)
-    source._columns_wanted = Wanted(frozenset("n"), False)
+    source._columns_wanted = WantedColumns(frozenset("n"), False)
     following = Following(source)
     following.read()
     append(path, "".join(f"{n},b\n" for n in range(500, 40_000)) + '40000,"two\n')

@@ -17,7 +17,7 @@ from streamweave_lab import Graph, Replay, SqliteStore
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors import PostgresTable
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.state.stores.postgres.session import Session, UnknownOutcomeError
+from streamweave_lab.state.stores.postgres.session import PostgresSession, UnknownOutcomeError
 from tests.connectors.on_worker import OnWorker, numbered
 from tests.connectors.tables import Table, checkpoint, warnings_of
 from tests.postgres import Server
@@ -205,7 +205,7 @@ def test_a_write_is_repeated_after_a_broken_connection_or_a_deadlock(
 def test_rows_whose_commit_got_no_answer_are_there_once_or_reported(
     table: Table, postgres_server: Server, has_journal: bool, is_committed: bool, crashes: bool
 ) -> None:
-    def commit(_session: Session, connection: Any, **_arguments: int) -> None:
+    def commit(_session: PostgresSession, connection: Any, **_arguments: int) -> None:
         connection.execute("COMMIT" if is_committed else "ROLLBACK")
         if crashes:
             postgres_server.stop(signal.SIGQUIT)
@@ -218,7 +218,7 @@ def test_rows_whose_commit_got_no_answer_are_there_once_or_reported(
         undoable._needs_journal = undoable._can_resume = has_journal
         undoable.begin()
         with pytest.MonkeyPatch.context() as patch, suppress(UnknownOutcomeError):
-            patch.setattr(Session, "_commit", commit)
+            patch.setattr(PostgresSession, "_commit", commit)
             undoable.append(Pending("w", True, 0, [(0,), (1,), (2,)], None), lambda: True)
         written = undoable.append(Pending("w", True, 0, [(0,), (1,), (2,), (3,)], None), lambda: True)
     is_unknown = crashes and not has_journal

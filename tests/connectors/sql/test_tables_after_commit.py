@@ -14,7 +14,7 @@ from streamweave_lab.connectors import PostgresTable, SQLiteTable
 from streamweave_lab.connectors.sql.sqlite import destination as sqlite_destination
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.state.stores.postgres.session import Session
+from streamweave_lab.state.stores.postgres.session import PostgresSession
 from tests.connectors.on_worker import OnWorker, numbered, through_failures
 from tests.connectors.tables import Table, table_for
 from tests.messages import wording
@@ -162,7 +162,7 @@ def test_a_worker_takes_items_while_postgres_is_down_and_writes_them_afterwards(
 
 def test_a_transaction_that_a_crash_lost_is_not_taken_for_the_one_that_got_its_number(postgres, postgres_server):
     def write():
-        with closing(Session(postgres)) as session, session.writing():
+        with closing(PostgresSession(postgres)) as session, session.writing():
             postgres_server.stop(signal.SIGQUIT)
             postgres_server.start()
             for n in range(10):

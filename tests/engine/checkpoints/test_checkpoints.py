@@ -41,7 +41,7 @@ from streamweave_lab.status.document import EventStatus
 from streamweave_lab.testing import Witness, run_interleaved
 from streamweave_lab.testing.interleave import Interleaver
 from streamweave_lab.testing.loop import run_virtual
-from streamweave_lab.testing.random_nodes import Version
+from streamweave_lab.testing.random_nodes import NumberedConfig
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.engine.ticking import ticks
 from tests.examples import examples
@@ -69,8 +69,10 @@ def test_a_run_that_crashes_anywhere_and_goes_on_from_its_checkpoint_is_the_unin
         await run.stop()
 
     keeping = {"store": store}
-    run_interleaved(sketch.graph(), Random(seed), config=Version(), script=script, witness=Witness, **keeping)
-    again = run_interleaved(sketch.graph(), Random(seed + 1), config=Version(), witness=Witness, resume=True, **keeping)
+    run_interleaved(sketch.graph(), Random(seed), config=NumberedConfig(), script=script, witness=Witness, **keeping)
+    again = run_interleaved(
+        sketch.graph(), Random(seed + 1), config=NumberedConfig(), witness=Witness, resume=True, **keeping
+    )
     assert sketch.found(again) == sketch.expected()
     store.close()
 
@@ -89,10 +91,14 @@ def test_a_run_that_is_suspended_anywhere_and_goes_on_is_the_uninterrupted_one(
             reports.append(await run.suspend())
 
     keeping = {"store": store}
-    first = run_interleaved(sketch.graph(), Random(seed), config=Version(), script=script, witness=Witness, **keeping)
+    first = run_interleaved(
+        sketch.graph(), Random(seed), config=NumberedConfig(), script=script, witness=Witness, **keeping
+    )
     assert first.dropped == {}
     assert all(report.committed for report in reports)
-    again = run_interleaved(sketch.graph(), Random(seed + 1), config=Version(), witness=Witness, resume=True, **keeping)
+    again = run_interleaved(
+        sketch.graph(), Random(seed + 1), config=NumberedConfig(), witness=Witness, resume=True, **keeping
+    )
     assert sketch.found(again) == sketch.expected()
     store.close()
 

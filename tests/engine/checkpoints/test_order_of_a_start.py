@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from streamweave_lab.engine.events.recording import Recording
+from streamweave_lab.engine.events.recording import RunRecording
 from streamweave_lab.engine.resuming.going_back import WayBack
 from streamweave_lab.engine.resuming.resume import resume_from
 from streamweave_lab.errors import RunFailedError, StateError
@@ -125,8 +125,8 @@ async def test_the_history_in_a_store_begins_before_the_first_item_of_a_resumed_
         diary.note("history")
 
     store = await after_a_run(ticks())
-    monkeypatch.setattr(Recording, "is_written", True)
-    monkeypatch.setattr(Recording, "begin", begin)
+    monkeypatch.setattr(RunRecording, "is_written", True)
+    monkeypatch.setattr(RunRecording, "begin", begin)
     run = start(ticks(), store=store, resume=True)
     await until(lambda: has_begun(run), every=0.001)
     assert diary.take("history") == ["history"]

@@ -13,7 +13,7 @@ from streamweave_lab.engine.reports import Drained, Reloaded, Stopped
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.testing import Witness, run_interleaved
 from streamweave_lab.testing.interleave import Interleaver
-from streamweave_lab.testing.random_nodes import Notes, Version
+from streamweave_lab.testing.random_nodes import Notes, NumberedConfig
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.examples import examples
 
@@ -32,7 +32,7 @@ def nothing_is_left(run: LocalRun) -> bool:
 @quickly
 @given(sketches(), seeds)
 def test_whoever_goes_first_the_outputs_are_those_of_plain_lists(sketch: Sketch, seed: int) -> None:
-    run = run_interleaved(sketch.graph(), Random(seed), config=Version(), witness=Witness)
+    run = run_interleaved(sketch.graph(), Random(seed), config=NumberedConfig(), witness=Witness)
     assert run.status().state == "stopped"
     assert sketch.found(run) == sketch.expected()
     assert nothing_is_left(run)
@@ -41,7 +41,7 @@ def test_whoever_goes_first_the_outputs_are_those_of_plain_lists(sketch: Sketch,
 @quickly
 @given(sketches())
 def test_run_to_end_gives_the_outputs_of_plain_lists(sketch: Sketch) -> None:
-    run = sketch.graph().run_to_end(Version())
+    run = sketch.graph().run_to_end(NumberedConfig())
     assert sketch.found(run) == sketch.expected()
     assert nothing_is_left(run)
 
@@ -49,7 +49,7 @@ def test_run_to_end_gives_the_outputs_of_plain_lists(sketch: Sketch) -> None:
 @settings(quickly, max_examples=examples(5))
 @given(sketches())
 def test_run_to_end_does_exactly_the_same_a_second_time(sketch: Sketch) -> None:
-    first, second = sketch.graph().run_to_end(Version()), sketch.graph().run_to_end(Version())
+    first, second = sketch.graph().run_to_end(NumberedConfig()), sketch.graph().run_to_end(NumberedConfig())
     for vertex in sketch.vertices:
         if vertex.kind == "sink":
             # A Failure's error is another object each time; all else must be equal, and in the same order.
@@ -67,7 +67,7 @@ def test_a_drain_at_any_moment_finishes_all_that_was_brought_in_and_nothing_else
         await interleaver.turn(moment)
         reports.append(await run.drain())
 
-    run = run_interleaved(sketch.graph(), Random(seed), config=Version(), script=script, witness=Witness)
+    run = run_interleaved(sketch.graph(), Random(seed), config=NumberedConfig(), script=script, witness=Witness)
     assert (reports[0].complete, reports[0].dropped, reports[0].held_by) == (True, {}, ())
     assert sketch.found(run) == sketch.expected(sketch.positions(run))
     assert nothing_is_left(run)
@@ -82,7 +82,7 @@ def test_a_stop_at_any_moment_counts_on_every_edge_what_it_lost(sketch: Sketch, 
         await interleaver.turn(moment)
         reports.append(await run.stop())
 
-    run = run_interleaved(sketch.graph(), Random(seed), config=Version(), script=script, witness=Witness)
+    run = run_interleaved(sketch.graph(), Random(seed), config=NumberedConfig(), script=script, witness=Witness)
     Witness(run)()
     edges = run.status().edges
     assert [edge for edge in edges if edge.queued or edge.sent != edge.received + edge.dropped] == []
@@ -127,7 +127,7 @@ def test_every_item_meets_one_configuration_in_the_whole_graph(sketch: Sketch, s
             await interleaver.turn(moment)
             reports.append(await run.configure(number=number))
 
-    run = run_interleaved(sketch.graph(notes), Random(seed), config=Version(), script=script, witness=Witness)
+    run = run_interleaved(sketch.graph(notes), Random(seed), config=NumberedConfig(), script=script, witness=Witness)
     assert {origin: numbers for origin, numbers in notes.items() if len(numbers) > 1} == {}
     for vertex in sketch.vertices:
         # Grains of one source are told apart by origins that rise: their configurations rise with them.
@@ -154,7 +154,7 @@ def test_pauses_and_changes_at_any_moments_lose_nothing_even_if_a_drain_cuts_in(
         report = await run.drain()
         assert (report.complete, report.dropped) == (True, {})
 
-    run = run_interleaved(sketch.graph(), Random(seed), config=Version(), script=script, witness=Witness)
+    run = run_interleaved(sketch.graph(), Random(seed), config=NumberedConfig(), script=script, witness=Witness)
     assert sketch.found(run) == sketch.expected(sketch.positions(run))
     assert nothing_is_left(run)
 
@@ -162,7 +162,7 @@ def test_pauses_and_changes_at_any_moments_lose_nothing_even_if_a_drain_cuts_in(
 @quickly
 @given(sketches(idle=True), seeds)
 def test_sources_that_fall_idle_and_wake_change_what_is_late_and_nothing_else(sketch: Sketch, seed: int) -> None:
-    run = run_interleaved(sketch.graph(), Random(seed), config=Version(), witness=Witness)
+    run = run_interleaved(sketch.graph(), Random(seed), config=NumberedConfig(), witness=Witness)
     assert nothing_is_left(run)
     if not any(vertex.kind == "window" for vertex in sketch.vertices):
         assert sketch.found(run) == sketch.expected()
@@ -171,7 +171,7 @@ def test_sources_that_fall_idle_and_wake_change_what_is_late_and_nothing_else(sk
 @quickly
 @given(sketches(wired=False), seeds)
 def test_a_run_without_error_ports_ends_with_an_item_that_fails_or_without_one(sketch: Sketch, seed: int) -> None:
-    run = run_interleaved(sketch.graph(), Random(seed), config=Version(), witness=Witness)
+    run = run_interleaved(sketch.graph(), Random(seed), config=NumberedConfig(), witness=Witness)
     Witness(run)()
     assert [edge for edge in run.status().edges if edge.sent != edge.received + edge.dropped + edge.queued] == []
     refused = [state.node.name for state in run.core.runners if state.errors and not state.outs["error"]]

@@ -16,7 +16,7 @@ WOVEN_IN = {
     "engine/reconfigure/tune_nodes.py",  # tuning
     "engine/core/snapshots/kept_counts.py",  # shards
 }
-OTHER_OBJECTS = {"self", "channel", "core", "run", "execution", "checkpointer", "Kernel"}
+OTHER_OBJECTS = {"self", "channel", "core", "run", "execution", "checkpointer", "InterruptState"}
 """Names of objects that are no runners, but have some attributes of the same name."""
 
 

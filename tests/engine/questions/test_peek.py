@@ -14,7 +14,7 @@ import streamweave_lab as sw
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.questions.budget import Budget
-from streamweave_lab.engine.questions.peek import FORGET_SECONDS, MAX_READERS, TIME_SHARE, Peek, Peeked, Reader
+from streamweave_lab.engine.questions.peek import FORGET_SECONDS, MAX_READERS, TIME_SHARE, Peek, Peeked, PeekListener
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.testing.loop import run_virtual
@@ -36,7 +36,7 @@ class Keys(sw.Config):
 def read(items, text="", redact=show_item):
     secrets = Secrets()
     secrets.learn(Keys())
-    reader = Reader(Peek("me", "a.out", text), ItemTexts(redact, secrets), Budget(Hand(), TIME_SHARE))
+    reader = PeekListener(Peek("me", "a.out", text), ItemTexts(redact, secrets), Budget(Hand(), TIME_SHARE))
     reader.put(Batch(list(items), None))
     return reader.take()
 
@@ -92,7 +92,7 @@ def test_a_slow_search_takes_its_share_of_the_time_and_counts_the_rest():
         clock.time += 0.001
         looked.append(item)
 
-    reader = Reader(Peek("me", "a.out", "needle"), ItemTexts(slow, Secrets()), Budget(clock, TIME_SHARE))
+    reader = PeekListener(Peek("me", "a.out", "needle"), ItemTexts(slow, Secrets()), Budget(clock, TIME_SHARE))
     for _ in range(1000):
         clock.time += 0.01
         reader.put(Batch([0] * 100, None))

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.graph.items.moments import Ledger, divided, joined, thinned
+from streamweave_lab.graph.items.moments import StayLedger, divided, joined, thinned
 from streamweave_lab.status.shards.combined import combine
 from streamweave_lab.status.signals.latency import latency_steps
 from streamweave_lab.testing.loop import run_virtual
@@ -254,7 +254,7 @@ def test_moments_are_thinned_only_as_far_as_their_ages_are_alike():
 
 
 def test_a_ledger_gives_up_its_oldest_items():
-    ledger = Ledger()
+    ledger = StayLedger()
     ledger.add((3, (1.0,), 2.0))
     ledger.add((5, (4.0,), 6.0))
     assert ledger.take_all_but(4) == [(3, (1.0,), 2.0), (1, (4.0,), 6.0)]

@@ -12,7 +12,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.engine.readings.build_status import build_status
-from streamweave_lab.graph.items.moments import Ledger
+from streamweave_lab.graph.items.moments import StayLedger
 from streamweave_lab.testing.loop import run_virtual
 
 PACKAGE = Path(sw.__file__).parent
@@ -77,7 +77,7 @@ def test_a_status_is_read_while_the_queues_of_the_run_change():
 
 
 def test_the_oldest_unwritten_items_are_found_while_their_ledger_changes():
-    ledger = Ledger()
+    ledger = StayLedger()
     assert ledger.oldest() == ()
     ledger.add((2, (1.0,), 1.5))
     ledger.add((3, (2.0,), 2.5))

@@ -16,7 +16,7 @@ from pydantic import SecretStr, Strict, model_validator
 
 import streamweave_lab as sw
 from streamweave_lab.config.model import NoSettings
-from streamweave_lab.engine.reconfigure.lasting import Carried
+from streamweave_lab.engine.reconfigure.lasting import CarriedConfig
 from streamweave_lab.engine.replacing.hand_over import HandOver
 from streamweave_lab.engine.replacing.replace_run import NotKnownYetError, Replacing
 from streamweave_lab.engine.resuming import describe_changes
@@ -396,7 +396,7 @@ async def test_a_node_is_open_with_the_last_tuning_whatever_the_trial_has_seen(a
         if at_the_trial == "locked":
             raise NotKnownYetError
         config = NoSettings().changed(**{"tune.tax.concurrency": at_the_trial})
-        return replace(try_resume(replacing), carried=Carried(config))
+        return replace(try_resume(replacing), carried=CarriedConfig(config))
 
     monkeypatch.setattr(Replacing, "_try_resume", outdated)
     run = graph.start(store=store, resume=True)

@@ -19,7 +19,7 @@ from streamweave_lab.config.tuning import tuning_of
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.testing import Witness, run_interleaved
 from streamweave_lab.testing.interleave import Interleaver
-from streamweave_lab.testing.random_nodes import Version, Vertex
+from streamweave_lab.testing.random_nodes import NumberedConfig, Vertex
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.examples import examples
 
@@ -78,7 +78,13 @@ def live_through_crashes(
         for life in range(crashes + 1):
             turns = Random(seed + life)
             run = run_interleaved(
-                make_graph(), turns, config=Version(), script=script, witness=witness, store=store, resume=life > 0
+                make_graph(),
+                turns,
+                config=NumberedConfig(),
+                script=script,
+                witness=witness,
+                store=store,
+                resume=life > 0,
             )
             assert run.failure is None
     return run

@@ -7,7 +7,7 @@ import pytest
 from pydantic import SecretStr
 
 from streamweave_lab import Collect, Config, Graph, Map, Replay, Supervision, Wait, live
-from streamweave_lab.engine.reconfigure.verify import Health, Work, baseline, regressions
+from streamweave_lab.engine.reconfigure.verify import HealthReading, NodeWork, baseline, regressions
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import mentions, wording
 
@@ -184,18 +184,20 @@ def test_what_a_node_refused_before_an_earlier_change_is_no_measure_for_the_next
 
 
 def test_after_two_changes_in_quick_succession_all_that_came_before_is_the_measure() -> None:
-    last = Health({"a": Work(1000, 50)})
-    assert baseline(last, Health({"a": Work(1099, 50)})).nodes["a"] == Work(1099, 50)
-    assert baseline(last, Health({"a": Work(1100, 50)})).nodes["a"] == Work(100, 0)
+    last = HealthReading({"a": NodeWork(1000, 50)})
+    assert baseline(last, HealthReading({"a": NodeWork(1099, 50)})).nodes["a"] == NodeWork(1099, 50)
+    assert baseline(last, HealthReading({"a": NodeWork(1100, 50)})).nodes["a"] == NodeWork(100, 0)
 
 
 def test_what_is_worse_is_told_apart_from_what_was_so_before() -> None:
-    before = Health({"a": Work(100, 1)}, ("a falls behind",))
-    applied = Health({"a": Work(200, 2)}, ("a falls behind",))
-    assert regressions(before, applied, Health({"a": Work(1200, 4)}, ("a falls behind",))) == ()
-    assert regressions(before, applied, Health({"a": Work(300, 4)})) == ()  # two are too few
-    assert regressions(before, applied, Health({"a": Work(300, 12)})) == (wording("a refuses 10% of its items"),)
-    assert regressions(before, applied, Health({"a": Work(300, 2, 1)}, ("stuck",))) == (
+    before = HealthReading({"a": NodeWork(100, 1)}, ("a falls behind",))
+    applied = HealthReading({"a": NodeWork(200, 2)}, ("a falls behind",))
+    assert regressions(before, applied, HealthReading({"a": NodeWork(1200, 4)}, ("a falls behind",))) == ()
+    assert regressions(before, applied, HealthReading({"a": NodeWork(300, 4)})) == ()  # two are too few
+    assert regressions(before, applied, HealthReading({"a": NodeWork(300, 12)})) == (
+        wording("a refuses 10% of its items"),
+    )
+    assert regressions(before, applied, HealthReading({"a": NodeWork(300, 2, 1)}, ("stuck",))) == (
         wording("it is not ready: stuck"),
         wording("a was restarted"),
     )

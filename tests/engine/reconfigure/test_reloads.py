@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cli.load_graph import Spec, Target
+from streamweave_lab.cli.load_graph import NamedGraph, Spec
 from streamweave_lab.testing.loop import run_virtual
 
 
@@ -85,7 +85,7 @@ NO_NODE, OLDER = "no node takes it", "an older configuration"
 )
 def test_a_change_says_so_exactly_if_a_part_of_the_graph_does_not_get_it(build, change, note):
     async def main():
-        run = Target(Spec("app", "graph"), pytest, build).graph(Settings()).start(Settings())
+        run = NamedGraph(Spec("app", "graph"), pytest, build).graph(Settings()).start(Settings())
         report = await run.configure({change: "error" if change == "log.level" else 7})
         event = run.events[0]
         await run.stop()

@@ -21,7 +21,7 @@ from streamweave_lab.errors import ConfigError, RunFailedError, StateError
 from streamweave_lab.status.ending import ended_text
 from streamweave_lab.testing.interleave import run_interleaved
 from streamweave_lab.testing.loop import run_virtual
-from streamweave_lab.testing.random_nodes import Version
+from streamweave_lab.testing.random_nodes import NumberedConfig
 from streamweave_lab.testing.strategies import sketches
 from tests.engine.test_endings import hang
 from tests.examples import examples
@@ -101,14 +101,14 @@ def test_hand_overs_at_random_turns_change_no_result(sketch, seed):
             async with asyncio.timeout(3600):
                 for _ in range(3):
                     await interleaver.turn(interleaver.turns + dice.randint(0, 40))
-                    runs.append(sketch.graph().start(Version(), resume=True))
+                    runs.append(sketch.graph().start(NumberedConfig(), resume=True))
                     await runs[-1].started()
                 await runs[-1].done()
         except TimeoutError:
             raise AssertionError("\n".join(str(each.status()) for each in runs)) from interleaver.error
 
     registry._RUNS.clear()
-    run_interleaved(sketch.graph(), dice, config=Version(), script=script)
+    run_interleaved(sketch.graph(), dice, config=NumberedConfig(), script=script)
     assert sketch.found(runs[-1]) == sketch.expected()
 
 

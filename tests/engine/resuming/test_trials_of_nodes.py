@@ -6,7 +6,7 @@ from threading import Event
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.connector_base.server import Served, Server
+from streamweave_lab.connector_base.server import Served, ServerSettings
 from streamweave_lab.engine.resuming import source_trial
 from streamweave_lab.engine.resuming.earlier_runs import show_earlier_runs
 from streamweave_lab.engine.resuming.restore_trial import check_configurable, check_restorable, opened_copy, try_node
@@ -168,7 +168,7 @@ def test_a_silent_server_refuses_no_start(monkeypatch):
 )
 def test_a_source_for_another_machine_is_tried_only_if_its_certificates_are_here(runs_here, cert, is_asked, tmp_path):
     (tmp_path / "there").touch()
-    server = Server(address="unused", ca_file=tmp_path / "there", cert_file=cert and tmp_path / cert)
+    server = ServerSettings(address="unused", ca_file=tmp_path / "there", cert_file=cert and tmp_path / cert)
     source, asked = topic(Served, _server_now=server)
     try_source(source, [], None, **{} if runs_here else {"runs_here": False})
     assert asked == ["splits"] * is_asked

@@ -11,7 +11,7 @@ from streamweave_lab.graph.drawing.layout.choose import best_layout
 from streamweave_lab.graph.drawing.layout.place import Placed
 from streamweave_lab.graph.drawing.layout.sizes import COMPACT, ROOMY
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape, shape_of
-from streamweave_lab.graph.drawing.sketch import Frame, Sketch
+from streamweave_lab.graph.drawing.sketch import DrawingSketch, PartOutline
 from tests.graph.drawing import samples
 
 
@@ -21,7 +21,7 @@ def sketch_of(*chains, parts=None):
     names = sorted({name for row in rows for name, _, _ in row})
     nodes = [NodeShape(name, "Map", "step", tuple((parts or {}).get(name, ()))) for name in names]
     edges = [EdgeShape(f"{a}.{out or 'out'}", f"{b}.in") for row in rows for (a, _, out), (b, _, _) in pairwise(row)]
-    return Sketch(GraphShape("g", tuple(nodes), tuple(edges)), {})
+    return DrawingSketch(GraphShape("g", tuple(nodes), tuple(edges)), {})
 
 
 @st.composite
@@ -52,7 +52,7 @@ def test_cards_lie_apart_and_in_their_frames_and_wires_join_them_without_touchin
     assert not any(overlap(a, b) for a, b in combinations(cards, 2))
     for what, box in placed.boxes.items():
         assert contains(paper, *box)
-        for card in sketch.cards if isinstance(what, Frame) else ():
+        for card in sketch.cards if isinstance(what, PartOutline) else ():
             assert contains(box, *placed.boxes[card]) if what in card.frames else not overlap(box, placed.boxes[card])
     assert list(placed.ways) == [wire for wire in sketch.wires if not wire.is_tag]
     for wire, way in placed.ways.items():
@@ -66,11 +66,11 @@ def test_cards_lie_apart_and_in_their_frames_and_wires_join_them_without_touchin
 
 @pytest.mark.parametrize("graph", [samples.fan, samples.chain, samples.plant])
 def test_wide_long_and_large_graphs_keep_to_the_width(graph):
-    assert best_layout(Sketch(shape_of(graph()), {}), 450).width <= 450
+    assert best_layout(DrawingSketch(shape_of(graph()), {}), 450).width <= 450
 
 
 def test_a_long_chain_goes_on_in_further_columns():
-    assert best_layout(Sketch(shape_of(samples.chain(40)), {}), 850).height < 560
+    assert best_layout(DrawingSketch(shape_of(samples.chain(40)), {}), 850).height < 560
 
 
 def test_a_short_chain_is_a_straight_row_that_errors_do_not_bend():

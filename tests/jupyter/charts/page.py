@@ -6,7 +6,7 @@ from typing import Any
 import numpy as np
 
 import streamweave_lab as sw
-from streamweave_lab.jupyter.tables.live import View
+from streamweave_lab.jupyter.tables.live import PageView
 
 
 def holding(items: Iterable[Any], sink: Any = None, config: Any = None, **options: Any) -> Any:
@@ -23,7 +23,7 @@ class Page:
         self.added = 0
         """How many marks the last message had."""
         self.marks: dict[float, tuple[float, ...]] = {}
-        self._view = View(None, 0)
+        self._view = PageView(None, 0)
         chart.send = self._receive
 
     def look(self, zoom: list[float] | None = None) -> "Page":

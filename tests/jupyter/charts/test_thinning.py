@@ -12,7 +12,7 @@ from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.tables.charts import thinning
 from streamweave_lab.tables.charts.changes import SentMarks
 from streamweave_lab.tables.charts.drawing import Drawing, DrawingMaker
-from streamweave_lab.tables.charts.plan import Plan
+from streamweave_lab.tables.charts.plan import ChartPlan
 from streamweave_lab.tables.charts.points import Points
 
 MOST = 60
@@ -27,7 +27,7 @@ def few_points(monkeypatch: pytest.MonkeyPatch) -> None:
 def fed(kind: str, seed: int, scale: Any = "number") -> tuple[Any, Drawing, dict[tuple[int, int], float]]:
     """Draw results in disorder, of which many come again. Return the last result of each series and x too."""
     chance, newest = random.Random(seed), {}
-    maker = DrawingMaker(Points(Plan(kind, "x", scale, ("y",), ("k",)), Secrets()), str, bins=12, ranked=False)
+    maker = DrawingMaker(Points(ChartPlan(kind, "x", scale, ("y",), ("k",)), Secrets()), str, bins=12, ranked=False)
     for step in range(25):
         keys = [(0, 0), (1, 0)] + [
             (chance.randrange(2), 20 * step + chance.randrange(-60, 20)) for _ in range(chance.randrange(60))
@@ -78,7 +78,7 @@ def test_bars_show_the_newest_results() -> None:
 
 
 def test_a_thinned_line_has_a_gap_only_where_a_whole_cell_has_no_value() -> None:
-    maker = DrawingMaker(Points(Plan("line", None, "number", ("y",), ()), Secrets()), str, bins=2, ranked=False)
+    maker = DrawingMaker(Points(ChartPlan("line", None, "number", ("y",), ()), Secrets()), str, bins=2, ranked=False)
     maker.points.add(1000, lambda _: [None if n % 2 or 400 < n < 600 else n for n in range(1000)], None)
     _, x, y, _ = maker.draw(None).marks
     assert 400 < x[np.isnan(y)].min() < x[np.isnan(y)].max() < 600
@@ -87,7 +87,7 @@ def test_a_thinned_line_has_a_gap_only_where_a_whole_cell_has_no_value() -> None
 @pytest.mark.parametrize("kind", ["line", "points", "bar", "hist"])
 @pytest.mark.parametrize("values", [[7.5], [0], [1e300, -1e300], [1e-320, 0], [1e18, 1e18 + 256], [None]])
 def test_odd_numbers_can_be_drawn(kind: str, values: list[Any]) -> None:
-    maker = DrawingMaker(Points(Plan(kind, "v", "number", ("v",), ()), Secrets()), str, bins=2, ranked=False)
+    maker = DrawingMaker(Points(ChartPlan(kind, "v", "number", ("v",), ()), Secrets()), str, bins=2, ranked=False)
     for value in values:
         maker.points.add(200, {"v": [value] * 200}.__getitem__, None)
         drawing = maker.draw(None)

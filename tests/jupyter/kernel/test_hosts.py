@@ -81,7 +81,7 @@ class Imitation:
     def safe_get_context(self) -> SimpleNamespace | None:
         return getattr(self._here, "context", None)
 
-    def enter(self, mode: str) -> marimo.Session:
+    def enter(self, mode: str) -> marimo.MarimoSession:
         self._here.context = SimpleNamespace(session_mode=mode, parent=None, globals={}, cell_id=None, stream=None)
         self._here.context.cell_lifecycle_registry = SimpleNamespace(inject=lambda _, item: self.items.append(item))
         session = marimo.marimo_session()
@@ -92,7 +92,7 @@ class Imitation:
 @pytest.fixture
 def imitation(monkeypatch: pytest.MonkeyPatch) -> Iterator[Imitation]:
     monkeypatch.setitem(sys.modules, "marimo._runtime.context.types", made := Imitation())
-    monkeypatch.setattr(marimo.Session, "has_been_any", False)
+    monkeypatch.setattr(marimo.MarimoSession, "has_been_any", False)
     monkeypatch.setattr(registry, "_RUNS", {})
     monkeypatch.setattr(registry, "_OF_SESSIONS", {})
     yield made

@@ -2,7 +2,7 @@
 
 import pytest
 
-from streamweave_lab.jupyter.lab.rate import Rate
+from streamweave_lab.jupyter.lab.rate import RunRate
 
 
 @pytest.mark.parametrize("gap", [1, 5])
@@ -12,12 +12,12 @@ from streamweave_lab.jupyter.lab.rate import Rate
     ids=["fast", "slow", "stopped"],
 )
 def test_the_rate_is_that_of_the_recent_past_however_often_a_page_asks(total_at, text, gap):
-    rate = Rate()
+    rate = RunRate()
     texts = [rate.text_after(second, total_at(second)) for second in range(0, 101, gap)]
     assert texts[-1] == text
 
 
 def test_there_is_no_rate_from_one_moment_or_across_a_restart():
-    rate = Rate()
+    rate = RunRate()
     totals = [(50, 100), (50, 100), (52, 105), (1, 105), (2, 125)]
     assert [rate.text_after(*each) for each in totals] == ["–", "–", "2.5/s", "–", "20/s"]

@@ -9,7 +9,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.jupyter.panels.repairs import Repairs
-from streamweave_lab.jupyter.panels.settings import Settings
+from streamweave_lab.jupyter.panels.settings import SettingsPanel
 from streamweave_lab.jupyter.panels.settings_reader import reader_of
 from streamweave_lab.recording.timeline import timeline_of
 from streamweave_lab.status.findings import action_of
@@ -21,7 +21,7 @@ class Page:
     def __init__(self, run):
         self.answers, self.ids, self.new_runs, self.queued = asyncio.Queue(), count(), [], []
         given = run, asyncio.get_running_loop(), self.receive
-        self.services = Repairs(*given, self.new_runs.append), Settings(*given)
+        self.services = Repairs(*given, self.new_runs.append), SettingsPanel(*given)
 
     def receive(self, content):
         if content["stage"] == "queued":

@@ -11,7 +11,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.http.server import routes as app
-from streamweave_lab.jupyter.panels.settings import Settings
+from streamweave_lab.jupyter.panels.settings import SettingsPanel
 from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.static_view import static_view
 from tests.jupyter.plant import SECRET, Plant, plant
@@ -24,7 +24,7 @@ class Page:
     def __init__(self, run):
         self.answers, self.ids = asyncio.Queue(), count()
         given = run, asyncio.get_running_loop(), self.receive
-        self.settings, self.reports = Settings(*given), Reports(*given)
+        self.settings, self.reports = SettingsPanel(*given), Reports(*given)
 
     def receive(self, content, buffers=()):
         self.answers.put_nowait(json.dumps({**content, "html": b"".join(buffers).decode()}, allow_nan=False))

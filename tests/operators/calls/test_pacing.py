@@ -5,7 +5,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.graph.placement import Placement
-from streamweave_lab.operators.calls.pace import Pace
+from streamweave_lab.operators.calls.pace import CallPace
 from streamweave_lab.operators.calls.pacing import pacing_of
 
 SECOND = 1 / 0.98
@@ -164,13 +164,13 @@ def test_a_rate_is_reached_while_the_last_calls_have_used_nine_tenths_of_it(pace
 @pytest.mark.parametrize("shards", [(8, 1), (8, 1, 5)])
 def test_shards_share_a_rate_and_take_turns_by_the_time_of_day(clock, shards):
     clock.move_to(0.25)
-    paces = [Pace(clock, 1, Placement(shard, frozenset(shards), 0)) for shard in shards]
+    paces = [CallPace(clock, 1, Placement(shard, frozenset(shards), 0)) for shard in shards]
     turns = [sorted(shards).index(shard) or len(shards) for shard in shards]
     assert [pace.due(0.25, 1, None) for pace in paces] == pytest.approx([turn * SECOND for turn in turns])
     assert [pace.interval for pace in paces] == pytest.approx([len(shards) * SECOND] * len(shards))
 
 
 def test_a_shard_that_catches_up_stays_within_its_share(clock):
-    pace = Pace(clock, 2, Placement(0, frozenset({0, 1}), 0))
+    pace = CallPace(clock, 2, Placement(0, frozenset({0, 1}), 0))
     pace.note_call(pace.due(0, 1, None) + 0.04, 1)
     assert pace.due(0.04, 1, None) == pytest.approx(SECOND + 0.04)

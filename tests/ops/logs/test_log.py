@@ -16,7 +16,7 @@ from streamweave_lab import Collect, Graph, Map, Replay
 from streamweave_lab.engine.events.event_log import announce
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.logs.logs import from_environment, log_to
-from streamweave_lab.ops.logs.records import Record, RepeatLimiter
+from streamweave_lab.ops.logs.records import RepeatLimiter, WaitingEvent
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import wording
@@ -186,7 +186,7 @@ def test_events_that_differ_in_graph_event_node_or_port_do_not_hold_each_other_b
         ("g", "e", "m", "p"),
         ("g", "e", "n", "q"),
     ]
-    told = [Record(graph, event(name, node=node, port=port), at=0.0) for graph, name, node, port in keys]
+    told = [WaitingEvent(graph, event(name, node=node, port=port), at=0.0) for graph, name, node, port in keys]
     assert [limit.admit(record) for record in told] == told
     assert [limit.admit(record) for record in told] == [None] * 5
 

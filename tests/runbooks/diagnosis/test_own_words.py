@@ -17,7 +17,7 @@ from streamweave_lab.cli.exit_codes import Exit, exit_code
 from streamweave_lab.errors import AwayError, StateError
 from streamweave_lab.http.client import decoding
 from streamweave_lab.ops.logs import records
-from streamweave_lab.recording.entries import EVENT, HEARTBEAT, Entry
+from streamweave_lab.recording.entries import EVENT, HEARTBEAT, RecordEntry
 from streamweave_lab.runbooks.diagnosis import Observations, judge
 from streamweave_lab.runbooks.diagnosis.gathering import with_store
 from streamweave_lab.state.outages import problem_code
@@ -89,7 +89,9 @@ def causes_of_failure(error, folder):
     store = str(folder / "state.db")
     status = asyncio.run(main())
     assert exit_code(status) is Exit.FAILED
-    lines = (records.fields(records.Record("shop", each, each.at), items=True) for each in reversed(status.events))
+    lines = (
+        records.fields(records.WaitingEvent("shop", each, each.at), items=True) for each in reversed(status.events)
+    )
     down = Observations(status.taken_at)
     logged = replace(down, log="\n".join(map(json.dumps, lines)))
     return {cause_in(over_http(status)), judge(with_store(down, store, None)).cause, judge(logged).cause}
@@ -221,14 +223,14 @@ def test_an_outage_of_an_older_release_is_read_from_its_sentence(reason, cause):
 def test_ends_and_events_in_an_older_record_are_read_from_their_sentences():
     end = asdict(RunEnd("failed", summary="has failed: the run of 'shop' has lost this store"))
     del end["problem_code"]
-    assert Entry.of(HEARTBEAT, NOW, end).value(RunEnd).problem_code == "store_lost"
+    assert RecordEntry.of(HEARTBEAT, NOW, end).value(RunEnd).problem_code == "store_lost"
     stall = {
         "at": NOW,
         "event": "loop.stalled",
         "level": "warning",
         "message": "node a blocked the event loop for 2.5 s",
     }
-    event = Entry.of(EVENT, NOW, stall).value(EventStatus)
+    event = RecordEntry.of(EVENT, NOW, stall).value(EventStatus)
     assert (event.subject, event.seconds) == ("a", 2.5)
 
 

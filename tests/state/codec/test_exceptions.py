@@ -12,7 +12,7 @@ import pytest
 
 from streamweave_lab.showing import show
 from streamweave_lab.state.codec.codec import decode, decode_pickled, encode, encode_pickled
-from streamweave_lab.state.codec.values import Writer
+from streamweave_lab.state.codec.values import ValueWriter
 from tests.state.real_errors import NAMES, SECRET, real_error, text_of
 
 each_error = pytest.mark.parametrize("name", NAMES)
@@ -121,7 +121,7 @@ def test_a_stored_name_that_is_not_that_of_an_exception_is_not_called():
 
 @each_error
 def test_an_error_is_stored_in_a_class_that_earlier_releases_can_build(name):
-    writer = Writer()
+    writer = ValueWriter()
     writer.packable(real_error(name))
     ((kind, module, qualname, _),) = writer.table
     assert kind == "error"

@@ -23,7 +23,7 @@ from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
 from streamweave_lab.state.stores.postgres import connection, lookout
 from streamweave_lab.state.stores.postgres import lease as postgres_lease
-from streamweave_lab.state.stores.postgres.session import Session, UnknownOutcomeError
+from streamweave_lab.state.stores.postgres.session import PostgresSession, UnknownOutcomeError
 from streamweave_lab.testing.store_checks import example
 from streamweave_lab.threads import in_thread
 from tests.postgres import Pooler, Server
@@ -128,7 +128,7 @@ def test_a_writer_that_stops_after_many_rows_holds_up_nobody(postgres, short_lim
 
 
 def test_a_connection_without_an_answer_is_replaced(postgres, short_limits):
-    session = Session(postgres)
+    session = PostgresSession(postgres)
     with session.reading() as db:
         pid = db.raw.info.backend_pid
     os.kill(pid, signal.SIGSTOP)
@@ -248,7 +248,7 @@ def test_a_url_with_two_hosts_follows_a_failover_to_a_replica_without_the_tables
         subprocess.run(backup, check=True, cwd=replica.folder, **replica._user)
         (data / "standby.signal").touch()
         replica.start()
-        with pytest.raises(StateError, match="read-only copy") as refused, Session(replica.url).writing():
+        with pytest.raises(StateError, match="read-only copy") as refused, PostgresSession(replica.url).writing():
             pass
         assert is_locked_or_away(refused.value)
         store = PostgresStore(primary.url.replace("@", f"@{replica.host}:{replica.port},"))

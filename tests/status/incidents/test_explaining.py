@@ -6,14 +6,14 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.status.document import EventStatus, ShardStatus, Standstill
-from streamweave_lab.status.incidents.edits import Edits
+from streamweave_lab.status.incidents.edits import RecentEdits
 from streamweave_lab.status.incidents.inputs import Inputs
-from streamweave_lab.status.incidents.ledger import Ledger
+from streamweave_lab.status.incidents.ledger import IncidentLedger
 from streamweave_lab.status.incidents.roots import Group, groups_of
 from streamweave_lab.status.incidents.standing import incident_of
 from streamweave_lab.status.incidents.symptom import Symptom
 from streamweave_lab.status.run_end import RunEnd
-from streamweave_lab.status.signals.look import Look, Past
+from streamweave_lab.status.signals.look import RulesMemory, StatusLook
 from tests.status.signals.looks import around, causes, feed, node, status_of
 
 
@@ -28,7 +28,7 @@ def look_at(events=(), of_nodes=None, **fields):
     drawn = graph()
     nodes = [node(name, items_in={"in": 0}, **(of_nodes or {}).get(name, {})) for name in drawn.nodes]
     nodes = [each.model_copy(update={"items_in": {"l": 0, "r": 0}}) if each.name == "join" else each for each in nodes]
-    return Look(Past(drawn), status_of(*nodes, **fields), 100, 100, 2, set(), [*events])
+    return StatusLook(RulesMemory(drawn), status_of(*nodes, **fields), 100, 100, 2, set(), [*events])
 
 
 def at(cause, name, since=100, **details):
@@ -120,11 +120,11 @@ class Books:
     """A ledger that is shown groups of symptoms."""
 
     def __init__(self):
-        self.ledger = Ledger()
+        self.ledger = IncidentLedger()
 
     def at(self, now, *groups):
         groups = [Group(replace(root, seen_at=now), tuple(others)) for root, *others in groups]
-        news = self.ledger.follow(groups, Edits(), status_of(taken_at=now))
+        news = self.ledger.follow(groups, RecentEdits(), status_of(taken_at=now))
         return [(what, each.cause) for what, each in news]
 
 
@@ -185,7 +185,7 @@ def test_an_outage_has_its_id_before_a_look_and_the_old_one_within_five_minutes(
     ],
 )
 def test_a_start_is_an_edit_only_after_an_earlier_run(event, previous, kind):
-    edits = Edits()
+    edits = RecentEdits()
     edits.follow(look_at([EventStatus(at=90, event=event, level="info", message="")], previous_run=previous))
     assert getattr(edits.before(SILENT), "kind", None) == kind
 

@@ -7,7 +7,7 @@ import pytest
 
 from streamweave_lab.status.incidents.gaps import Gap
 from streamweave_lab.status.incidents.habits import Habits
-from streamweave_lab.status.incidents.levels import Level, Sample
+from streamweave_lab.status.incidents.levels import GrowthSample, Level
 
 HOUR, DAY = 3600, 86_400
 
@@ -93,7 +93,7 @@ def test_counters_that_go_back_are_no_step():
 
 
 def test_an_inherited_past_finds_a_step_from_the_first_item():
-    found, _ = steps(lambda _: 50, lambda _: 0.4, seconds=40, level=Level(inherited=Sample(80, 4000, 3900)))
+    found, _ = steps(lambda _: 50, lambda _: 0.4, seconds=40, level=Level(inherited=GrowthSample(80, 4000, 3900)))
     assert found[0] <= 20
 
 

@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.recording.entries import MEMORY, Entry, last_memory
+from streamweave_lab.recording.entries import MEMORY, RecordEntry, last_memory
 from streamweave_lab.status.incidents.incident import IncidentStatus
 from streamweave_lab.status.incidents.ledger import KEPT
 from streamweave_lab.status.incidents.memory import Memory
@@ -24,7 +24,7 @@ def refusing(is_on=LATER):
 def restarted(old, graph):
     """Start a graph with the memory of a run, as the record would carry it."""
     run = graph.start()
-    run.execution.trends.inherit(last_memory([Entry.of(MEMORY, 0, old.execution.trends.memory())]))
+    run.execution.trends.inherit(last_memory([RecordEntry.of(MEMORY, 0, old.execution.trends.memory())]))
     return run
 
 

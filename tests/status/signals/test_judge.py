@@ -6,7 +6,7 @@ from math import inf
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.status.signals.course import Course
+from streamweave_lab.status.signals.course import TimeSeries
 from streamweave_lab.status.signals.figures import Limit
 from tests.status.signals.looks import TODAY, around, causes, sentence
 
@@ -99,33 +99,33 @@ def test_a_pause_or_a_repeated_status_changes_nothing_and_counts_as_no_time():
     ],
 )
 def test_a_trend_is_the_median_rate_of_five_periods_unless_one_stalls_or_the_last_levels_off(gains, rate):
-    course = Course()
+    course = TimeSeries()
     for n in range(len(gains) + 1):
         trends = course.follow(10 * n + 3, 500 + sum(gains[:n]))
     assert {*trends} == ({(rate, 40, True)} if rate else set())
 
 
 def test_the_longest_trend_comes_first():
-    course = Course()
+    course = TimeSeries()
     trends = [course.follow(at, 3 * at) for at in range(17)][-1]
     assert [(each.seconds, each.gain) for each in trends] == [(16, 48), (8, 24), (4, 12)]
 
 
 def test_a_peak_over_a_floor_that_no_longer_rises_is_no_trend():
-    course = Course()
+    course = TimeSeries()
     for at, value in [(0, 0), (16, 16), (32, 32), (48, 48), (64, 48)]:
         course.follow(at, value)
     assert course.follow(64.5, 64.5) == []
 
 
 def test_a_trend_ends_within_its_newest_period_if_the_figure_stands_still():
-    course = Course()
+    course = TimeSeries()
     assert [course.follow(at, at) for at in range(0, 65, 16)][-1]
     assert course.follow(79, 64) == []
 
 
 def test_a_period_counts_with_its_lowest_value():
-    course = Course()
+    course = TimeSeries()
     for at in range(0, 64, 16):
         course.follow(at, 1000 - at)
         course.follow(at + 0.5, at)
@@ -134,7 +134,7 @@ def test_a_period_counts_with_its_lowest_value():
 
 @pytest.mark.parametrize(("seconds", "gain"), [(10, 1), (20, 501), (29, 503), (500, 510)])
 def test_the_gain_of_the_last_seconds_includes_leaps(seconds, gain):
-    course = Course()
+    course = TimeSeries()
     for n, value in enumerate([90, 97, 99, 599, 600]):
         course.follow(10 * n, value)
     assert course.gain_in(seconds) == gain

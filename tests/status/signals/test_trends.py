@@ -21,7 +21,7 @@ from streamweave_lab.engine.readings.build_status import read_summary
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.status.explain import explain
 from streamweave_lab.status.signals.ages import age_of
-from streamweave_lab.status.signals.course import Course
+from streamweave_lab.status.signals.course import TimeSeries
 from streamweave_lab.status.signals.figures import Limit, ProcessStatus
 
 pytestmark = pytest.mark.costly
@@ -308,7 +308,7 @@ def test_a_run_in_real_time_finds_trouble_when_nobody_looks(monkeypatch: pytest.
     [(lambda at: at % 50 * 100 + at, 1), (lambda at: at % 50, 0), (lambda at: 1e6 * (at > 2000), 0)],
 )
 def test_a_course_sees_a_leak_under_a_sawtooth_and_none_in_a_leap(figure: Any, rate: float) -> None:
-    course = Course()
+    course = TimeSeries()
     trends = [course.follow(at, figure(at)) for at in range(0, 4001, 5)][-1]
     assert (trends[0].rate if trends else 0) == pytest.approx(rate, rel=0.1)
 

@@ -4,7 +4,7 @@ import threading
 
 import streamweave_lab as sw
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connector_base.server import Server
+from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import MessageSource
@@ -66,7 +66,7 @@ class Reader(sw.SplitReader):
 
 
 class FromBoard(MessageSource):
-    _server_type = Server
+    _server_type = ServerSettings
 
     def __init__(self, board, server="board://here", **options):
         super().__init__("in", server, **options)
@@ -99,7 +99,7 @@ class Writer:
 
 
 class ToBoard(MessageSink):
-    _server_type = Server
+    _server_type = ServerSettings
 
     def __init__(self, board, server="board://here", **options):
         super().__init__("out", server, **options)

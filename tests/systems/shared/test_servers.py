@@ -7,7 +7,7 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
-from streamweave_lab.connector_base.server import Server
+from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.connectors import WebServer
 from streamweave_lab.errors import AwayError, ConfigError, GraphError, RunFailedError, ServerError
 from streamweave_lab.state.outages import Outage
@@ -18,7 +18,7 @@ from tests.waiting import until
 
 
 class Shop(sw.Config):
-    board: Server
+    board: ServerSettings
 
 
 @pytest.mark.parametrize(

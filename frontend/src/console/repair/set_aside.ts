@@ -1,7 +1,7 @@
 // The button with which the incident of a hang sets the hanging calls aside.
 
 import { h } from "../parts/dom.js";
-import type { Incident } from "../run/messages.js";
+import type { ConsoleIncident } from "../run/messages.js";
 import type { Store } from "../run/store.js";
 import { canRepair, offer, type RepairDialogs, repairButton } from "./dialogs.js";
 
@@ -10,7 +10,7 @@ const IN_THREADS =
 
 /** `dialogs` outlive the line of the incident, which goes when the hang is over. */
 export function setAsideButton(store: Store, dialogs: RepairDialogs) {
-  let shown: Incident;
+  let shown: ConsoleIncident;
   const hang = () => {
     const nodes = [shown.node, ...shown.effects.map((each) => each.node)];
     return nodes.flatMap((name) => store.live.hangs?.filter(({ node }) => node === name) ?? []).at(0);
@@ -34,7 +34,7 @@ export function setAsideButton(store: Store, dialogs: RepairDialogs) {
       { label: "Set aside", name: "set-aside-now", choose },
     );
   });
-  const show = (incident: Incident) => {
+  const show = (incident: ConsoleIncident) => {
     shown = incident;
     offer(element, canRepair(store) && hang() !== undefined);
   };

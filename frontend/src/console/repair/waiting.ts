@@ -5,7 +5,7 @@ import { counted } from "../parts/format.js";
 import { joined, linkWriter, type Words } from "../parts/names.js";
 import type { Selection } from "../parts/selection.js";
 import { signal } from "../run/figures.js";
-import type { Incident, Topology } from "../run/messages.js";
+import type { ConsoleIncident, Topology } from "../run/messages.js";
 import { nodeOf } from "../run/port_names.js";
 import type { Store } from "../run/store.js";
 import { offer, repairButton } from "./dialogs.js";
@@ -38,7 +38,7 @@ export function mayHaveLetters(store: Store, node: string): boolean {
 export function lettersButton(store: Store, selection: Selection) {
   let name = "";
   const element = repairButton(LETTERS, "show-letters", () => selection.select({ kind: "node", name, tab: LETTERS }));
-  const show = (incident?: Incident) => {
+  const show = (incident?: ConsoleIncident) => {
     name = incident?.cause === "refused items" ? (incident.node ?? "") : "";
     offer(element, name !== "" && mayHaveLetters(store, name));
   };

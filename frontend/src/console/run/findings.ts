@@ -1,7 +1,7 @@
 // The words for what the run has found out about itself. The page judges nothing: it shows the summary of its moment.
 
 import { about, bytes, capital } from "../parts/format.js";
-import type { End, Finding, Incident, Standstill, Summary } from "./messages.js";
+import type { ConsoleIncident, PlacedSymptom, ServerUser, Standstill, Summary } from "./messages.js";
 
 /** As in status/findings.py. */
 export function causeOf({ cause, split }: Standstill): string {
@@ -14,12 +14,12 @@ export function standstillText({ sentence, split }: Standstill): string {
   return split ? capital(sentence) : sentence;
 }
 
-export function endOf({ ends = {} }: Summary, node: string): End | null {
+export function endOf({ ends = {} }: Summary, node: string): ServerUser | null {
   return Object.hasOwn(ends, node) ? ends[node] : null;
 }
 
 /** The incidents that are open trouble, and that nobody has muted. Nothing else is orange. */
-export function alarms({ incidents = [] }: Summary): Incident[] {
+export function alarms({ incidents = [] }: Summary): ConsoleIncident[] {
   return incidents.filter(({ tone }) => tone === "warning" || tone === "failed");
 }
 
@@ -44,7 +44,7 @@ export function markOf(summary: Summary, node: string, stateBytes = NaN): string
 }
 
 /** With its full stop. The name of a node stays as it is written. */
-export function sentenceOf({ node, sentence }: Finding): string {
+export function sentenceOf({ node, sentence }: PlacedSymptom): string {
   return `${node && sentence.startsWith(node) ? sentence : capital(sentence)}.`;
 }
 

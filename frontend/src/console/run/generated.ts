@@ -1,12 +1,12 @@
 // Generated from Python by `python -m tests.typescript`. Do not edit.
 
 /** The shape of a run, and its address if it is in another process. */
-export interface Topology extends Shape {
+export interface Topology extends RunShape {
   url: string | null;
 }
 
 /** A message from the feed: a frame, a beat, or the present. */
-export interface Content extends News {
+export interface FeedMessage extends News {
   frame?: true;
   beat?: true;
   present?: Present;
@@ -25,7 +25,7 @@ export interface Shard {
 }
 
 /** The answer to "timeline". */
-export interface Timeline {
+export interface TimelineAnswer {
   /** For each field of `Point` in recording/points.py, its values. */
   points: Record<string, number[]>;
   edits: RunEvent[];
@@ -34,14 +34,14 @@ export interface Timeline {
 
 /** The answer to "moment". Its frames are those up to that moment. */
 export interface Visit {
-  summary: Summary;
+  summary: RunSummary;
   events: RunEvent[];
   refusals: NodeRefusal[];
   checkpoints: CheckpointRecord[];
 }
 
 /** What stays the same during a run: its names, in the order of the numbers in a frame. */
-export interface Shape {
+export interface RunShape {
   graph: string;
   host: string;
   nodes: GraphNode[];
@@ -50,17 +50,17 @@ export interface Shape {
 
 /** Whatever has changed. */
 export interface News {
-  summary?: Summary;
+  summary?: RunSummary;
   /** Those that are new, newest first. */
   events?: RunEvent[];
   /** Those that are new, newest first. */
   checkpoints?: CheckpointRecord[];
   /** Of a beat: they replace those of the summary. */
-  incidents?: Incident[];
+  incidents?: ConsoleIncident[];
   /** Those of the last week, newest first. */
-  ended_incidents?: Incident[];
+  ended_incidents?: ConsoleIncident[];
   advice?: AdviceRow[];
-  config?: Config | null;
+  config?: ConfigInForce | null;
   /** By number: those fields of a shard that have changed, or nothing if it is gone. */
   shards?: Record<string, Record<string, unknown> | null>;
 }
@@ -69,10 +69,10 @@ export interface News {
 export interface Present extends News {
   can_mute?: boolean;
   /** By the index of a frame. */
-  past?: Record<string, Change>;
+  past?: Record<string, FrameChange>;
   /** It rises when the past becomes known and at each restart. The following fields come with it. */
   edition?: number;
-  shape?: Shape;
+  shape?: RunShape;
   earlier?: EarlierRun[];
   left_out?: number;
   /** Set if this is a record, in which nothing changes. */
@@ -110,7 +110,7 @@ export interface RunOnTimeline {
 }
 
 /** The facts about a run that change slowly. */
-export interface Summary extends Facts {
+export interface RunSummary extends SummaryFacts {
   /** The uptime at which the run was last resumed. */
   resumed: number | null;
   /** The nodes that await calls or have workers, each with how many items it can work on at once. */
@@ -169,7 +169,7 @@ export interface GraphEdge {
 }
 
 /** One thing that has gone wrong. Its `node` is the root. */
-export interface Incident extends Finding {
+export interface ConsoleIncident extends PlacedSymptom {
   id: string;
   cause: string;
   severity: string;
@@ -178,10 +178,10 @@ export interface Incident extends Finding {
   limit: string | null;
   began: number;
   ended: number | null;
-  effects: Finding[];
+  effects: PlacedSymptom[];
   /** The edit before it, with which `sentence` ends. */
-  after: Edit | null;
-  muted: Mute | null;
+  after: ConfigEdit | null;
+  muted: MuteNote | null;
   runbook: string;
 }
 
@@ -205,7 +205,7 @@ export interface AdviceRow extends AdviceOutcome {
 }
 
 /** The configuration in force. */
-export interface Config {
+export interface ConfigInForce {
   version: number;
   /** Whether Reload has a file to read. */
   has_file: boolean;
@@ -214,7 +214,7 @@ export interface Config {
 }
 
 /** What changed with a frame of the history. */
-export interface Change {
+export interface FrameChange {
   /** Those fields of the summary that have changed. */
   summary?: Record<string, unknown>;
   events?: RunEvent[];
@@ -253,7 +253,7 @@ export interface ShownEnd {
 }
 
 /** The part of a summary that each read of a run tells. */
-export interface Facts {
+export interface SummaryFacts {
   state: string;
   ready: boolean;
   reasons: string[];
@@ -271,7 +271,7 @@ export interface Facts {
   /** Why `slowest` is the bottleneck. */
   slow_why: string | null;
   standstill: Standstill | null;
-  waiting: Waiting | null;
+  waiting: WaitingBarrier | null;
   /** Set if that takes long. */
   to_drain: ToDrain | null;
   /** The node that holds the frontier back. */
@@ -279,7 +279,7 @@ export interface Facts {
   split: HoldingSplit | null;
   /** The sources that have splits. */
   in_splits: string[];
-  ends: Record<string, End>;
+  ends: Record<string, ServerUser>;
   /** By source: for how many whole seconds its oldest item has waited outside. */
   behind: Record<string, number>;
   /** By node: whether it works on columns, where rows begin, and why. */
@@ -287,12 +287,12 @@ export interface Facts {
   /** By node at which rows cost much: why they begin there, and what to write instead. */
   costly_rows: Record<string, string>;
   /** Those that are not 0. */
-  counts: Count[];
+  counts: OptionalCounter[];
   /** A sentence for each node with timers that has taken items out of order. */
   disorder: string[];
   /** The open ones, worst first. */
-  incidents: Incident[];
-  hangs: Hang[];
+  incidents: ConsoleIncident[];
+  hangs: NodeWithHang[];
   /** By node: what its state counts, such as "key". */
   units: Record<string, string>;
   /** The nodes that match their items against a table. */
@@ -302,12 +302,12 @@ export interface Facts {
   started: number | null;
   kept: Kept | null;
   breakpoint: BreakpointStatus | null;
-  ending: Ending | null;
-  shards: Cluster | null;
-  losses: Loss[];
+  ending: ShownEnding | null;
+  shards: ClusterHeader | null;
+  losses: LossLine[];
   /** How many items the results lack from before the run resumed. The frames do not count them. */
   dropped_earlier: number;
-  drain: Drain | null;
+  drain: DrainInProgress | null;
 }
 
 /** All that is shown of a failure. The browser gets it with these field names. */
@@ -320,7 +320,7 @@ export interface FailureHelp {
   /** The message about the state that is kept; "" if there is none. */
   kept: string;
   losses: string;
-  ways: Way[];
+  ways: WayOn[];
 }
 
 /** The items that a node refused with one kind of error: the same class, from the same line. */
@@ -337,19 +337,19 @@ export interface RefusalStatus {
 }
 
 /** One symptom at one place. */
-export interface Finding {
+export interface PlacedSymptom {
   node: string | null;
   sentence: string;
 }
 
 /** A change of the configuration. */
-export interface Edit {
+export interface ConfigEdit {
   at: number;
   by: string | null;
 }
 
 /** The mute of an incident. Without `until`, its level was declared normal. */
-export interface Mute {
+export interface MuteNote {
   until: number | null;
   by: string;
   reason: string;
@@ -377,7 +377,7 @@ export interface Standstill {
 }
 
 /** A barrier that takes long. */
-export interface Waiting {
+export interface WaitingBarrier {
   node: string;
   seconds: number;
   text: string;
@@ -404,7 +404,7 @@ export interface HoldingSplit {
 }
 
 /** A source or sink of a graph that uses a server. */
-export interface End {
+export interface ServerUser {
   server: string | null;
   reachable: boolean | null;
   /** The weakest on the paths to it. */
@@ -414,7 +414,7 @@ export interface End {
 }
 
 /** A counter that only some nodes have. */
-export interface Count {
+export interface OptionalCounter {
   node: string;
   field: string;
   count: number;
@@ -422,7 +422,7 @@ export interface Count {
 }
 
 /** A node with a call that hangs. */
-export interface Hang {
+export interface NodeWithHang {
   node: string;
   /** Without one, its calls cannot be set aside. */
   has_error_edge: boolean;
@@ -451,7 +451,7 @@ export interface BreakpointStatus {
 }
 
 /** How the console shows the end of a run. */
-export interface Ending {
+export interface ShownEnding {
   /** The headline, such as "Drained". */
   word: string;
   tone: "ok" | "ended" | "paused" | "short" | "failed";
@@ -464,7 +464,7 @@ export interface Ending {
 }
 
 /** What the tab Shards shows above its table. */
-export interface Cluster {
+export interface ClusterHeader {
   text: string;
   troubles: string[];
   standby: boolean;
@@ -472,14 +472,14 @@ export interface Cluster {
 }
 
 /** A line in the account of losses. Its numbers are in the frames. */
-export interface Loss {
+export interface LossLine {
   cause: string;
   place: string;
   advice: string;
 }
 
 /** A drain that has begun. */
-export interface Drain {
+export interface DrainInProgress {
   phase: string;
 }
 
@@ -493,7 +493,7 @@ export interface OwnLine {
 }
 
 /** One way on: its name, what to do in a sentence or two, and the code for it. */
-export interface Way {
+export interface WayOn {
   title: string;
   text: string;
   code: string;

@@ -3,7 +3,7 @@
 import { about, capital, duration } from "../parts/format.js";
 import { sentenceOf } from "./findings.js";
 import type { Place } from "./generated_answers.js";
-import type { Incident, RunEvent, RunOnTimeline } from "./messages.js";
+import type { ConsoleIncident, RunEvent, RunOnTimeline } from "./messages.js";
 import type { Store } from "./store.js";
 
 export interface Happening {
@@ -20,7 +20,7 @@ export interface Happening {
   mark: string;
   sentence: string;
   node: string | null;
-  incident?: Incident;
+  incident?: ConsoleIncident;
   /** To where the run can go back from here. */
   place?: Place;
 }
@@ -54,7 +54,7 @@ export function happeningsOf(store: Store): Happening[] {
   return all;
 }
 
-function ofIncident(incident: Incident, store: Store): Happening {
+function ofIncident(incident: ConsoleIncident, store: Store): Happening {
   const { id, began, node, severity, cause } = incident;
   const ended = incident.ended ?? (store.ended ? store.now() : null);
   const isOver = ended !== null && incident.tone !== "failed";

@@ -7,7 +7,7 @@ export type * from "./generated.js";
 export type Checkpoint = sent.CheckpointRecord;
 
 /** Before the first message, a page has made up only these three fields. */
-export type Summary = Pick<sent.Summary, "state" | "ready" | "reasons"> & Partial<sent.Summary>;
+export type Summary = Pick<sent.RunSummary, "state" | "ready" | "reasons"> & Partial<sent.RunSummary>;
 
 export interface RunEvent extends sent.RunEvent {
   /** Whether it is of a run before the one that is shown. */
@@ -27,6 +27,6 @@ export interface Answer extends Fields {
   reason?: string;
 }
 
-export interface Content extends sent.Content, Fields {
+export interface Content extends sent.FeedMessage, Fields {
   unreadable?: string;
 }

@@ -2,7 +2,7 @@
 
 import { oldestAge, stateBytes } from "./figures.js";
 import { sum } from "./frames.js";
-import type { Timeline } from "./messages.js";
+import type { TimelineAnswer } from "./messages.js";
 import { growth, lastOf, type Moment, SMOOTH } from "./moments.js";
 import type { Store } from "./store.js";
 
@@ -14,7 +14,7 @@ export type Figure = (typeof MEANS)[number] | (typeof HIGHEST)[number];
 /** The `seconds` before the wall time `at`, as `Point` in recording/points.py. What is not known is NaN. */
 export type Point = Record<Figure | "at" | "peak_at" | "seconds", number>;
 
-export function pointsIn({ points }: Timeline): Point[] {
+export function pointsIn({ points }: TimelineAnswer): Point[] {
   const columns = Object.entries(points);
   return points.at
     .map((_, i) => Object.fromEntries(columns.map(([name, all]) => [name, all[i] < 0 ? NaN : all[i]])) as Point)

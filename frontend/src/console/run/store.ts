@@ -10,18 +10,18 @@ import type { Place } from "./generated_answers.js";
 import type {
   AdviceRow,
   Checkpoint,
-  Config,
+  ConfigInForce,
+  ConsoleIncident,
   EarlierRun,
   Fields,
-  Incident,
   News,
   Present,
   RunEvent,
   RunOnTimeline,
-  Timeline as SentTimeline,
   Shard,
   ShownEnd,
   Summary,
+  TimelineAnswer,
   Topology,
   Visit,
 } from "./messages.js";
@@ -66,10 +66,10 @@ export class Store {
   readonly listeners = new Set<() => void>();
   /** The summary of the present, whichever moment is shown. */
   live: Summary = { state: "created", ready: false, reasons: [] };
-  config: Config | null = null;
+  config: ConfigInForce | null = null;
   advice: AdviceRow[] = [];
   /** Of the last week, newest first. */
-  endedIncidents: Incident[] = [];
+  endedIncidents: ConsoleIncident[] = [];
   canMute = false;
   /** Of the latest run, newest first. */
   checkpoints: Checkpoint[] = [];
@@ -302,7 +302,7 @@ export class Store {
     this.show();
   }
 
-  takeTimeline(timeline: SentTimeline): void {
+  takeTimeline(timeline: TimelineAnswer): void {
     this.recordedPoints = pointsIn(timeline);
     this.edits = timeline.edits;
     this.runs = timeline.runs;

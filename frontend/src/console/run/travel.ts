@@ -2,7 +2,7 @@
 
 import type { Happening } from "./happenings.js";
 import type { Link } from "./link.js";
-import type { Incident } from "./messages.js";
+import type { ConsoleIncident } from "./messages.js";
 import type { Moment } from "./moments.js";
 import type { Store } from "./store.js";
 
@@ -13,7 +13,7 @@ const RENEW = 240_000;
 
 interface Wish {
   at: number;
-  incident?: Incident;
+  incident?: ConsoleIncident;
 }
 
 export class Travel {
@@ -62,7 +62,7 @@ export class Travel {
   }
 
   /** Show the moment nearest to a wall time, or the first that has this incident. */
-  to(at: number, incident?: Incident): void {
+  to(at: number, incident?: ConsoleIncident): void {
     const { store } = this.link;
     this.aim = at;
     const own = ownMoment(store, { at, incident });
@@ -111,7 +111,7 @@ export class Travel {
   }
 }
 
-function has({ summary }: Moment, { id, node, cause }: Incident): boolean {
+function has({ summary }: Moment, { id, node, cause }: ConsoleIncident): boolean {
   return (summary.incidents ?? []).some((each) => each.id === id && each.node === node && each.cause === cause);
 }
 

@@ -1,8 +1,8 @@
 """The options of `streamweave-lab deploy kubernetes --cluster`, which runs one graph on several pods.
 
 The graph is then divided into "shards": copies that each handle a part of the keys, and that move between the worker
-pods. `cluster_options` adds the options to the command, and `take_cluster` collects their values in a `Cluster`, whose
-fields have the same names.
+pods. `cluster_options` adds the options to the command, and `take_cluster` collects their values in a `ClusterSize`,
+whose fields have the same names.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from click.core import ParameterSource
 
 from streamweave_lab.cli.options import WholeSeconds, stacked
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.ops.deploy.kubernetes.cluster import Cluster
+from streamweave_lab.ops.deploy.kubernetes.cluster import ClusterSize
 
-_DEFAULT = Cluster()
+_DEFAULT = ClusterSize()
 cluster_options = stacked(
     click.option(
         "--cluster",
@@ -80,8 +80,8 @@ _ONLY_ONE_POD = {
 """The command's other options that make no sense with --cluster, each with its error message."""
 
 
-def take_cluster(options: dict[str, Any]) -> Cluster | None:
-    """Remove the options of `cluster_options` from `options`, and return them as a Cluster; None without --cluster.
+def take_cluster(options: dict[str, Any]) -> ClusterSize | None:
+    """Remove the options of `cluster_options` from `options`, and return them as a ClusterSize; None without --cluster.
 
     Raises: ConfigError if an option was given that needs --cluster, or that makes no sense with it.
     """
@@ -93,11 +93,11 @@ def take_cluster(options: dict[str, Any]) -> Cluster | None:
         if value is not False  # --no-job fits everything
     ]
     is_cluster = options.pop("cluster")
-    cluster_values = {field.name: options.pop(field.name) for field in fields(Cluster)}
+    cluster_values = {field.name: options.pop(field.name) for field in fields(ClusterSize)}
     needing_cluster = dict.fromkeys(cluster_values, "needs --cluster; add it, or leave this option out")
     problem_by_option = _ONLY_ONE_POD if is_cluster else needing_cluster
     if problems := tuple(
         f"--{name.replace('_', '-')}: {problem_by_option[name]}" for name in typed_by_user if name in problem_by_option
     ):
         raise ConfigError("the options", problems)
-    return Cluster(**cluster_values) if is_cluster else None
+    return ClusterSize(**cluster_values) if is_cluster else None

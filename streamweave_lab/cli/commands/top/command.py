@@ -1,8 +1,8 @@
 """The command `streamweave-lab top`: watch a run of another process, live in the terminal.
 
 One loop does everything. It reads the run's Status, the document that describes the whole run, over HTTP. It computes
-rates from the last two of these (`RatedStatus`), draws a frame (`view.py`), and passes key presses to `Controls`, which
-sends requests to the run.
+rates from the last two of these (`RatedStatus`), draws a frame (`view.py`), and passes key presses to `KeyControls`,
+which sends requests to the run.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from streamweave_lab.cli.commands.top.controls import Controls
+from streamweave_lab.cli.commands.top.controls import KeyControls
 from streamweave_lab.cli.commands.top.keyboard import keyboard
 from streamweave_lab.cli.commands.top.rates import RatedStatus
 from streamweave_lab.cli.commands.top.view import frame
@@ -91,7 +91,7 @@ def watch(run: Run, console: Console, every: float, drain_timeout: float) -> Non
     """Draw until the user quits. When the run has ended, the last frame stays to be read."""
     from rich.live import Live
 
-    controls = Controls(run, drain_timeout)
+    controls = KeyControls(run, drain_timeout)
     rated = RatedStatus.first(run.status())
     read_at = SYSTEM_CLOCK.now()
     with (

@@ -18,7 +18,7 @@ from rich.text import Text
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded
 from streamweave_lab.showing import printable_line
-from streamweave_lab.status.ending import ENDED, Ending, ending
+from streamweave_lab.status.ending import ENDED, ShownEnding, ending
 from streamweave_lab.status.findings import drain_warning, enough_seconds
 from streamweave_lab.status.losses import losses_text
 
@@ -35,7 +35,7 @@ _QUIT_KEYS = ("q", "Q", "", "\x03", "\x1b")
 """The last three are the end of the input, Ctrl-C and Esc."""
 
 
-class Controls:
+class KeyControls:
     """Carries out keys on one run, and writes the last line. No method waits for the run."""
 
     def __init__(self, run: Run, drain_timeout: float) -> None:
@@ -162,7 +162,7 @@ def result_of(report: Drained | Reloaded | Checkpointed) -> tuple[str, bool]:
     return f"checkpoint {report.id} saved", False
 
 
-def _end_text(end: Ending, status: Status) -> tuple[str, str]:
+def _end_text(end: ShownEnding, status: Status) -> tuple[str, str]:
     """Return how a run ended, and the style for it."""
     # `end.cut` says that the run ended before its nodes had finished.
     drain_time = f" in {status.drain.seconds:.1f} s" if status.drain and not end.cut else ""

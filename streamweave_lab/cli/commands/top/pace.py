@@ -15,7 +15,7 @@ _GAPS_UNTIL_STOPPED = 3
 """A stream has stopped when it has been silent for so many times its longest recent gap."""
 
 
-class Look(NamedTuple):
+class CounterReading(NamedTuple):
     """A counter at one time."""
 
     uptime: float
@@ -23,18 +23,18 @@ class Look(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Pace:
+class CounterPace:
     """The first look at a counter, and the latest ones at which it had grown."""
 
-    first: Look
-    grown: tuple[Look, ...] = ()
+    first: CounterReading
+    grown: tuple[CounterReading, ...] = ()
 
-    def after(self, look: Look) -> Pace:
+    def after(self, look: CounterReading) -> CounterPace:
         """Return the pace with one more look."""
         total = (self.first, *self.grown)[-1].total
         if look.total < total:
-            return Pace(look)
-        return self if look.total == total else Pace(self.first, (*self.grown[-_ENOUGH_ITEMS:], look))
+            return CounterPace(look)
+        return self if look.total == total else CounterPace(self.first, (*self.grown[-_ENOUGH_ITEMS:], look))
 
     def rate(self, uptime: float, quiet: float) -> float:
         """Return the items a second; 0 if the stream has stopped. All sources have been `quiet` for so many seconds."""

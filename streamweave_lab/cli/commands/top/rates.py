@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from streamweave_lab.cli.commands.top.pace import Look, Pace
+from streamweave_lab.cli.commands.top.pace import CounterPace, CounterReading
 from streamweave_lab.status.document import NodeStatus, Status
 
 
@@ -35,7 +35,7 @@ class RatedStatus:
     nodes: dict[str, NodeRates] = field(default_factory=dict)
     edges: dict[str, float] = field(default_factory=dict)
     """Share of the time that the sender waited for room on an edge, by "parse.out -> delays.in"."""
-    paces: dict[tuple[str, str], Pace] = field(default_factory=dict)
+    paces: dict[tuple[str, str], CounterPace] = field(default_factory=dict)
     """By node, and "in" or "out"."""
 
     @classmethod
@@ -67,8 +67,8 @@ def _between(before: RatedStatus | None, now: Status) -> RatedStatus:
     quiet = min((node.quiet_seconds for node in now.nodes if node.quiet_seconds is not None), default=0.0)
 
     def items_a_second(node: NodeStatus, side: str, total: int) -> float:
-        look, earlier = Look(now.uptime, total), paces.get((node.name, side))
-        paces[node.name, side] = pace = Pace(look) if earlier is None else earlier.after(look)
+        look, earlier = CounterReading(now.uptime, total), paces.get((node.name, side))
+        paces[node.name, side] = pace = CounterPace(look) if earlier is None else earlier.after(look)
         is_halted = now.state == "paused" or node.state in ("ended", "failed")
         if is_halted and pace == earlier:
             return 0.0

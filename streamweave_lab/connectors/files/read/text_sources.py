@@ -36,7 +36,7 @@ from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of
 from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts, Use
 from streamweave_lab.graph.items.date_formats import check_date_format
-from streamweave_lab.graph.on_columns import GivesColumns, Wanted
+from streamweave_lab.graph.on_columns import GivesColumns, WantedColumns
 
 Value = TypeVar("Value", default=Any)
 Row = TypeVar("Row", default=dict[str, Any])
@@ -339,7 +339,7 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
     def _cell_converter(self) -> Callable[[str, Use], Any] | None:
         return clear_value if self._csv_options.types is None and not self._wants_texts else None
 
-    def _why_rows(self, wanted: Wanted) -> str | None:
+    def _why_rows(self, wanted: WantedColumns) -> str | None:
         """Return why this source must send rows although the graph wants batches as columns; None if it need not."""
         if self._files.is_pipe:
             return "it reads a pipe"

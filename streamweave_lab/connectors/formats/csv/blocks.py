@@ -24,7 +24,7 @@ from streamweave_lab.columns.batch import BLOCK_ROWS, Block, Columns
 from streamweave_lab.connectors.formats.columns import AddedColumn
 from streamweave_lab.connectors.formats.csv import plain_cells
 from streamweave_lab.connectors.formats.guessing import UndecidedColumn
-from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows, Wanted
+from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows, WantedColumns
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
@@ -64,7 +64,7 @@ class CSVBlocks:
     `UndecidedColumn` has no type, because it was empty in the first rows.
     """
 
-    def __init__(self, dialect: Dialect, names: Sequence[str], types: RowTypes, needs: Wanted) -> None:
+    def __init__(self, dialect: Dialect, names: Sequence[str], types: RowTypes, needs: WantedColumns) -> None:
         self._dialect = dialect
         self._names = names
         self._types = types

@@ -28,7 +28,7 @@ from streamweave_lab.connectors.formats.headers import Header, HeaderOptions, as
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.uses import NO_USES, FieldUses
-from streamweave_lab.graph.on_columns import NeedsRows, Wanted
+from streamweave_lab.graph.on_columns import NeedsRows, WantedColumns
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -69,10 +69,10 @@ class CSVParser(GuessingParser[Any]):
 
     sample_size = 64 * 1024
 
-    def __init__(self, options: CSVOptions, *, guess: bool, wanted: Wanted | None = None) -> None:
+    def __init__(self, options: CSVOptions, *, guess: bool, wanted: WantedColumns | None = None) -> None:
         """`guess` says that no encoding was given. `wanted` has the fields to read as columns; None asks for rows."""
         super().__init__(guess=guess)
-        self._wanted = wanted or Wanted(frozenset(), becomes_rows=True)
+        self._wanted = wanted or WantedColumns(frozenset(), becomes_rows=True)
         self.gives_columns = wanted is not None
         self._blocks: CSVBlocks | None = None
         """Reads blocks as Arrow columns. `parse_columns` makes it once the types are known."""

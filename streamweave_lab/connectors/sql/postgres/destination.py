@@ -45,7 +45,7 @@ from streamweave_lab.connectors.sql.statements import listed, on_conflict, quote
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import how_many
 from streamweave_lab.state.file_errors import is_outage
-from streamweave_lab.state.stores.postgres.session import Session, Statements
+from streamweave_lab.state.stores.postgres.session import PostgresSession, Statements
 
 _ROWS_AT_ONCE = 2_000
 """How many rows are turned into text at a time. The server reads one such chunk while the next is made."""
@@ -72,7 +72,9 @@ class PostgresDestination(TableDestination[Statements]):
     target: Target
     """The table, as the open transaction has found it. Its `oid` is None if it does not exist."""
 
-    def __init__(self, sink: TableSink, session: Session, *, may_go_back: bool = False, shards: int = 1) -> None:
+    def __init__(
+        self, sink: TableSink, session: PostgresSession, *, may_go_back: bool = False, shards: int = 1
+    ) -> None:
         name_without_schema = sink.table.split(".", 1)[-1]
         super().__init__(sink, database=session.where, name=name_without_schema, may_go_back=may_go_back)
         self._may_journal: bool | None = None

@@ -116,8 +116,10 @@ class PostgresTable(TableSink):
     ) -> None:
         super().__init__(name, table, columns, key, mode, newest, delete, keep_deletes)
         with needing("PostgresTable", "postgres"):
-            from streamweave_lab.state.stores.postgres.session import Session
-        self._session = Session(url, patient=False, password=password)  # it fails soon if the server is away or locked
+            from streamweave_lab.state.stores.postgres.session import PostgresSession
+        self._session = PostgresSession(
+            url, patient=False, password=password
+        )  # it fails soon if the server is away or locked
 
     def __streamweave_facts__(self) -> Facts:
         return self._table_facts()

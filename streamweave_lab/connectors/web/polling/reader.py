@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
-from streamweave_lab.connector_base.splits.split import Refused
+from streamweave_lab.connector_base.splits.split import UndecodedInput
 from streamweave_lab.connectors.messages.decoding import Decoder
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.web.client import Answer, TooLargeError, WebClient
@@ -162,7 +162,7 @@ class PollReader(SplitReader):
         if not body:
             return self._take_rows_and_advance(None, [], answer, poll)
         (page,) = self._decoder.items([body], lambda _: Origin(str(source.server)))
-        if type(page) is Refused:  # it could not be decoded
+        if type(page) is UndecodedInput:  # it could not be decoded
             return self._failed_page(body, poll, page.error.__cause__ or page.error)
         try:
             values = self._rows_of_page(page)

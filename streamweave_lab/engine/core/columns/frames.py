@@ -1,4 +1,4 @@
-"""FramesRunner: runs a `MapBatches` as a Map with one thread, which calls the function once for a whole WorkBatch."""
+"""Run a `MapBatches` as a Map with one thread, which calls the function once for a whole WorkBatch."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS, TurnCost
 from streamweave_lab.engine.core.columns.plan import RowsChannel
 from streamweave_lab.engine.core.interfaces import Turns
-from streamweave_lab.engine.core.runners.pool import Owner, WorkBatch, WorkerQueue
+from streamweave_lab.engine.core.runners.pool import WorkBatch, WorkerListener, WorkerQueue
 from streamweave_lab.engine.core.runners.pool_map import WorkersRunner
 from streamweave_lab.operators.frames.map_batches import MapBatches
 
@@ -20,7 +20,7 @@ _FIRST_ROWS = 16
 _ROWS_AT_ONCE = 1024
 
 
-class FramesRunner(WorkersRunner):
+class MapBatchesRunner(WorkersRunner):
     """Gives the thread all rows that have come during its last call, as far as they fit into one."""
 
     node: MapBatches
@@ -58,7 +58,7 @@ class FramesRunner(WorkersRunner):
     def _pool(self) -> tuple[int, bool]:
         return 1, False
 
-    def _new_worker(self, owner: Owner) -> WorkerQueue:
+    def _new_worker(self, owner: WorkerListener) -> WorkerQueue:
         makes_rows = any(isinstance(channel, RowsChannel) for channel in self.outs["out"])
         return WorkerQueue(self.node.name, owner, partial(_call, self.node, self.fails_at_errors, makes_rows))
 

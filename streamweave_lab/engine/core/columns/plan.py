@@ -21,7 +21,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, facts_of, overridden_hooks
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.node import Node, Sink
-from streamweave_lab.graph.on_columns import GivesColumns, OnColumns, TakesColumns, Wanted, as_rows
+from streamweave_lab.graph.on_columns import GivesColumns, OnColumns, TakesColumns, WantedColumns, as_rows
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
@@ -120,7 +120,9 @@ class ColumnPlan:
         if named_time is not None:
             fields = fields.union(named_time.expression.fields)  # those that `time=` names
             tested = tested.difference(named_time.expression.fields)
-        wanted = Wanted(fields, becomes_rows=bool(refusals), stored=self._fields_stored(source, takers), tested=tested)
+        wanted = WantedColumns(
+            fields, becomes_rows=bool(refusals), stored=self._fields_stored(source, takers), tested=tested
+        )
         if why := _why_rows(source, wanted) or _missing_library():
             place = f"at {next(iter(takers))}" if source.gives_marks else "from the source on"
             if is_table or not all(isinstance(self._nodes[name], Sink) for name in takers):
@@ -224,7 +226,7 @@ def _fields_needed(node: Node, port: str | None = None, *, has_store: bool) -> f
     return node._fields_needed() if port is None else node._fields_needed_on(port)
 
 
-def _why_rows(source: Source[Any], wanted: Wanted) -> str | None:
+def _why_rows(source: Source[Any], wanted: WantedColumns) -> str | None:
     """Return why a source cannot give the wanted columns; None if it can."""
     if not isinstance(source, GivesColumns):
         return f"{source.kind} gives only rows"

@@ -34,7 +34,7 @@ _SEASON = 30 * DAY
 """
 
 
-class _Windows(NamedTuple):
+class _WindowsWithoutOffset(NamedTuple):
     """A node with windows for which the user has chosen no offset."""
 
     name: str
@@ -93,7 +93,7 @@ class CalendarWarnings:
         return len(self._offsets) > 1
 
 
-def _windows_after(source: str, edges: Sequence[Edge]) -> Iterator[_Windows]:
+def _windows_after(source: str, edges: Sequence[Edge]) -> Iterator[_WindowsWithoutOffset]:
     """Yield the window nodes downstream of a source for which the user has chosen no offset."""
     zones: dict[str, tzinfo | None] = {source: None}
     for edge in edges_with_times_of(edges, source):
@@ -103,7 +103,7 @@ def _windows_after(source: str, edges: Sequence[Edge]) -> Iterator[_Windows]:
             zones[node.name] = _zone_of(size) or zone_before
             if size is not None and not size.has_chosen_offset:
                 starts = Tumbling(seconds=size.every) if isinstance(size, Sliding) else size
-                yield _Windows(node.name, size, starts, zone_before)
+                yield _WindowsWithoutOffset(node.name, size, starts, zone_before)
 
 
 def _size_of(node: Node) -> Tumbling | Sliding | None:
@@ -122,11 +122,11 @@ def _zone_of(size: Tumbling | Sliding | None) -> tzinfo | None:
     return find_zone(size.zone)
 
 
-def _begins_on_thursday(windows: _Windows) -> bool:
+def _begins_on_thursday(windows: _WindowsWithoutOffset) -> bool:
     return not isinstance(windows.size, Calendar) and windows.starts.seconds % WEEK == 0
 
 
-def _depends_on_zone(windows: _Windows) -> bool:
+def _depends_on_zone(windows: _WindowsWithoutOffset) -> bool:
     """Return whether windows lack a zone, line up with days, and are long enough for a zone to move them."""
     step = windows.starts.seconds
     lines_up = step % DAY == 0 or DAY % step == 0
@@ -188,7 +188,7 @@ def _offset(zone: tzinfo, time: float) -> float:
     return (datetime.fromtimestamp(time, UTC).astimezone(zone).utcoffset() or timedelta()).total_seconds()
 
 
-def _thursday_message(windows: _Windows) -> str:
+def _thursday_message(windows: _WindowsWithoutOffset) -> str:
     remedy = 'offset="4d"'
     if isinstance(windows.size, Tumbling) and windows.size.seconds == WEEK:
         remedy = f"the size {_calendar_code('week', windows.size.zone)}"
@@ -198,7 +198,7 @@ def _thursday_message(windows: _Windows) -> str:
     )
 
 
-def _zone_message(windows: _Windows, zone: tzinfo, offset: float) -> str:
+def _zone_message(windows: _WindowsWithoutOffset, zone: tzinfo, offset: float) -> str:
     size = windows.size
     name = _name_of(zone)
     if isinstance(size, Sliding):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.operators.keyed.standstill import Standstill, WaitsForItems
+from streamweave_lab.operators.keyed.standstill import StandstillSpan, WaitsForItems
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -41,7 +41,7 @@ def postpone_deadlines(core: Core) -> None:
         if isinstance(runner.node, WaitsForItems) and not runner.finished:
             since = _inactive_since(runner)
             if since is not None and since < now:
-                runner.node._put_off(Standstill(since, now))
+                runner.node._put_off(StandstillSpan(since, now))
 
 
 def _inactive_since(runner: NodeRunner) -> float | None:

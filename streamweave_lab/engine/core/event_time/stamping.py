@@ -27,7 +27,7 @@ from streamweave_lab.engine.core.event_time.repeated_hours import first_repeated
 from streamweave_lab.engine.core.event_time.silence import Silence
 from streamweave_lab.engine.core.event_time.time_advice import check_number_dates, repeated_hour_advice, unit_advice
 from streamweave_lab.engine.core.event_time.watermarks import Watermarker
-from streamweave_lab.engine.core.interfaces import NodeSnapshot, Timer, Turns
+from streamweave_lab.engine.core.interfaces import NodeSnapshot, ScheduledCall, Turns
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.graph.batch import Watermark
 from streamweave_lab.graph.fields.times import changing_zone_of, has_own_zone
@@ -69,7 +69,7 @@ class StampingRunner(NodeRunner):
         self.silence: Silence | None = None
         self.quiet_since = core.clock.now()
         """When the source last sent items, or last had to wait for another reason than its input."""
-        self._alarms: dict[str, Timer] = {}
+        self._alarms: dict[str, ScheduledCall] = {}
         """Pending timers, by purpose."""
         self._warned_of_unit = False
         self._has_seen_times = False

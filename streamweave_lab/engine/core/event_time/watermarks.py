@@ -1,4 +1,4 @@
-"""Watermarks: how a source makes them (`Watermarker`), and how a node combines those of its inputs (`Frontier`).
+"""Watermarks: how a source makes them (`Watermarker`), and how a node combines those of its inputs (`InputFrontier`).
 
 A watermark promises that no item with an earlier event time follows. It is the newest time so far, minus the source's
 lag. An item is late if the watermark before it has passed the end of its window.
@@ -38,7 +38,7 @@ _ROWS_PER_CUT = 256
 """With so many rows between the ends of two windows, cutting a batch is faster than marking its rows."""
 
 
-class Frontier(Generic[K]):
+class InputFrontier(Generic[K]):
     """The minimum, over all inputs, of the event time (seconds) before which nothing more will come.
 
     Inputs that have ended or are idle do not count. An input that has promised nothing yet holds the frontier where it

@@ -16,7 +16,7 @@ from functools import partial
 from typing import Any
 
 from streamweave_lab.engine.core.failures.contained_exits import contain_exits, is_loop_ending
-from streamweave_lab.platforms.background import Timer, call_after
+from streamweave_lab.platforms.background import BackgroundTimer, call_after
 from streamweave_lab.threads import soon_on
 
 CLEAN_UP_SECONDS = 5.0
@@ -147,12 +147,14 @@ class _CleanUp:
         self.tasks: set[asyncio.Task[Any]] = set()
         self.postponed: list[Callable[[], None]] = []
         """The calls that were postponed until the tasks have ended."""
-        self.timer: Timer | None = None
+        self.timer: BackgroundTimer | None = None
         self.over: Future[None] = Future()
         """Is done when the clean-up is."""
 
 
-def call_in_real_time(loop: asyncio.AbstractEventLoop, seconds: float, callback: Callable[[], object]) -> Timer:
+def call_in_real_time(
+    loop: asyncio.AbstractEventLoop, seconds: float, callback: Callable[[], object]
+) -> BackgroundTimer:
     """Call back on a loop after so many real seconds. The timer is a thread, as the loop's clock may be virtual."""
     return call_after(seconds, partial(soon_on, loop, callback))
 

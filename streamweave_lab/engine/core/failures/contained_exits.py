@@ -5,8 +5,8 @@ notebook's kernel. A node's own tasks catch these errors, but its code may start
 
 So `contain_exits` installs a task factory on the loop. Context variables, which new tasks inherit, tell the factory
 which tasks descend from a node. It wraps their coroutines, so that an exit becomes a RuntimeError. In a Jupyter kernel
-the wrapper also runs each step under a `Guard`, which makes an interrupt fail the run. All other tasks are created as
-before.
+the wrapper also runs each step under an `InterruptGuard`, which makes an interrupt fail the run. All other tasks are
+created as before.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from collections.abc import Callable, Coroutine, Generator
 from contextvars import ContextVar, copy_context
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.engine.core.failures.interrupts import Guard, lets_interrupts_in
+from streamweave_lab.engine.core.failures.interrupts import InterruptGuard, lets_interrupts_in
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Turns
 
-_GUARD: ContextVar[Guard | None] = ContextVar("guard", default=None)
-"""The Guard of the node from which the present task descends; None outside a kernel."""
+_GUARD: ContextVar[InterruptGuard | None] = ContextVar("guard", default=None)
+"""The InterruptGuard of the node from which the present task descends; None outside a kernel."""
 _ADOPT: ContextVar[Callable[[asyncio.Task[Any]], None] | None] = ContextVar("adopt", default=None)
 """The callback that `contain_exits` was given; None unless the present task descends from a node."""
 
@@ -35,7 +35,7 @@ def start_task(core: Turns, node: str, coroutine: Coroutine[Any, Any, None], nam
     loop = asyncio.get_running_loop()
     if not lets_interrupts_in():  # not in a kernel
         return loop.create_task(coroutine, name=name)
-    guard, context = Guard(core, node), copy_context()
+    guard, context = InterruptGuard(core, node), copy_context()
     context.run(_GUARD.set, guard)
     return loop.create_task(_Guarded(coroutine, guard), name=name, context=context)
 
@@ -115,12 +115,12 @@ class _Contained(Coroutine[Any, Any, Any]):
 
 
 class _Guarded(_Contained):
-    """A contained coroutine that runs each step, from one `await` to the next, under a Guard.
+    """A contained coroutine that runs each step, from one `await` to the next, under an InterruptGuard.
 
     After an interrupt it counts as cancelled.
     """
 
-    def __init__(self, inner: Coroutine[Any, Any, Any], guard: Guard) -> None:
+    def __init__(self, inner: Coroutine[Any, Any, Any], guard: InterruptGuard) -> None:
         super().__init__(inner)
         self._guard = guard
 
@@ -134,7 +134,7 @@ class _Guarded(_Contained):
 
     def _step(self, resume: Callable[..., Any], *args: Any) -> Any:
         awaited = self._guard.call(resume, *args)
-        if awaited is Guard.INTERRUPTED:
+        if awaited is InterruptGuard.INTERRUPTED:
             raise asyncio.CancelledError
         return awaited
 

@@ -1,12 +1,13 @@
 """Let "Interrupt kernel" stop a node whose code blocks the event loop of a Jupyter kernel, as an endless loop does.
 
 A kernel ignores SIGINT between cells. While a cell awaits, it passes the signal to the event loop, which is blocked. So
-a `Guard` installs its own signal handler for as long as code of a run works on that loop: for a series of turns (calls
-of nodes), or for one step of a task. `core` is the run's scheduler, and its `fail(node, error)` fails the run.
+an `InterruptGuard` installs its own signal handler for as long as code of a run works on that loop: for a series of
+turns (calls of nodes), or for one step of a task. `core` is the run's scheduler, and its `fail(node, error)` fails the
+run.
 
 If a signal comes when the code has run for more than `STALL_SECONDS`, the handler raises KeyboardInterrupt in it, and
 the run fails. Otherwise the signal was meant for a cell. In both cases the kernel's own handler gets it afterwards.
-Outside a kernel no Guard is used.
+Outside a kernel no InterruptGuard is used.
 """
 
 from __future__ import annotations
@@ -35,37 +36,37 @@ _CELL_SECONDS = 0.2
 _set_handler: Callable[[int, Any], Any] = import_module("_signal").signal
 
 
-class _Kernel:
+class _InterruptState:
     """The state that guards share with the signal handler. A process has only one kernel."""
 
     loop: asyncio.AbstractEventLoop | None = None
     """The loop on the main thread of a kernel, once a run has lived on it."""
-    at_work: Guard | None = None
+    at_work: InterruptGuard | None = None
     """The innermost guard whose call is under way."""
     since = 0.0
     """When the outermost guarded call began, or was last interrupted."""
     is_signalled = False
-    """Whether a signal has come while a Guard's handler was installed."""
+    """Whether a signal has come while an InterruptGuard's handler was installed."""
 
 
 def let_interrupts_in(loop: asyncio.AbstractEventLoop) -> bool:
     """Enable guards on a kernel's running `loop`, and return whether they are: only the main thread gets signals."""
     if threading.current_thread() is threading.main_thread():
-        _Kernel.loop = loop
-    return _Kernel.loop is loop
+        _InterruptState.loop = loop
+    return _InterruptState.loop is loop
 
 
 def lets_interrupts_in() -> bool:
-    """Return whether the running loop is that of a kernel, so that code of runs needs a Guard."""
-    return _Kernel.loop is not None and _Kernel.loop is asyncio._get_running_loop()
+    """Return whether the running loop is that of a kernel, so that code of runs needs an InterruptGuard."""
+    return _InterruptState.loop is not None and _InterruptState.loop is asyncio._get_running_loop()
 
 
 def callback_failure() -> tuple[type[BaseException], ...]:
     """Return the exception classes to catch around a user's callback at the end of a run, such as `closed`.
 
-    They are those of `user_failure`, or KeyboardInterrupt if a Guard has just raised one. That interrupt still fails
-    the run, but must not skip the rest of the clean-up. Write `except callback_failure():`, which Python evaluates only
-    after something was raised.
+    They are those of `user_failure`, or KeyboardInterrupt if an InterruptGuard has just raised one. That interrupt
+    still fails the run, but must not skip the rest of the clean-up. Write `except callback_failure():`, which Python
+    evaluates only after something was raised.
     """
     return item_failure()
 
@@ -84,14 +85,14 @@ def node_at_work(core: Turns) -> str | None:
 
 
 def guarded(core: Turns, node: str, function: Callable[..., object], *args: object) -> None:
-    """Call `function`, with a Guard if this is the loop of a kernel."""
+    """Call `function`, with an InterruptGuard if this is the loop of a kernel."""
     if lets_interrupts_in():
-        Guard(core, node).call(function, *args)
+        InterruptGuard(core, node).call(function, *args)
     else:
         function(*args)
 
 
-class Guard:
+class InterruptGuard:
     """Calls code of a run on the loop of a kernel, so that it can be interrupted.
 
     The failure names the node whose turn it is, or else `node`.
@@ -110,21 +111,21 @@ class Guard:
 
         A signal interrupts `function` only if the loop is blocked. In any case the kernel gets it afterwards.
         """
-        outer, kernel_handler = _Kernel.at_work, None
+        outer, kernel_handler = _InterruptState.at_work, None
         try:
-            _Kernel.at_work = self
+            _InterruptState.at_work = self
             if outer is None:  # guards may be nested, and only the outermost swaps the handler
-                _Kernel.since = SYSTEM_CLOCK.now()
+                _InterruptState.since = SYSTEM_CLOCK.now()
                 kernel_handler = _set_handler(signal.SIGINT, _on_signal)
             return function(*args)
         except KeyboardInterrupt as error:  # asyncio would let it end the loop, and with it the kernel
             self._fail(error)
             return self.INTERRUPTED
         finally:
-            _Kernel.at_work = outer  # first, so that nothing is raised before the handler is given back
+            _InterruptState.at_work = outer  # first, so that nothing is raised before the handler is given back
             if kernel_handler is not None:
                 _set_handler(signal.SIGINT, kernel_handler)
-            if _Kernel.is_signalled:
+            if _InterruptState.is_signalled:
                 self._after_signal(kernel_handler)
 
     def interrupt(self, error: KeyboardInterrupt) -> NoReturn:
@@ -144,10 +145,10 @@ class Guard:
         if (interrupt := self._raised) is not None:
             self._raised = None
             self._fail(interrupt, is_whole=True)  # if it has cut a call short, that has been noted
-        if _Kernel.at_work is not None:  # the outermost guard passes the signal on
+        if _InterruptState.at_work is not None:  # the outermost guard passes the signal on
             return
         raised = Stopper.interrupt
-        _Kernel.is_signalled = False
+        _InterruptState.is_signalled = False
         Stopper.interrupt = None
         if not callable(kernel_handler):  # no cell is running
             return
@@ -159,10 +160,10 @@ class Guard:
 
 def _on_signal(*_: object) -> None:
     """Handle SIGINT during a guarded call: note it, and interrupt the call if it has blocked the loop."""
-    _Kernel.is_signalled = True
+    _InterruptState.is_signalled = True
     now = SYSTEM_CLOCK.now()
-    blocked = now - _Kernel.since
-    if blocked > STALL_SECONDS and (guard := _Kernel.at_work) is not None:
-        _Kernel.since = now  # a second press must not hit the code that ends the run
+    blocked = now - _InterruptState.since
+    if blocked > STALL_SECONDS and (guard := _InterruptState.at_work) is not None:
+        _InterruptState.since = now  # a second press must not hit the code that ends the run
         Stopper.interrupt = KeyboardInterrupt(f"it had blocked the kernel for {blocked:.1f} s")
         guard.interrupt(Stopper.interrupt)

@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from streamweave_lab.engine.core.failures.error_kinds import kind_of_error
 from streamweave_lab.engine.core.failures.interrupts import guarded
-from streamweave_lab.engine.core.interfaces import NO_ITEM, Timer
+from streamweave_lab.engine.core.interfaces import NO_ITEM, ScheduledCall
 from streamweave_lab.engine.core.runners.base import NodeFailed, RunnerBase
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
@@ -254,7 +254,7 @@ class _Backoff:
     runners: list[NodeRunner]
     bits: int
     """The same nodes as a bit mask, the form in which the core keeps sets of nodes."""
-    alarm: Timer = field(init=False)
+    alarm: ScheduledCall = field(init=False)
 
 
 def _in_words(seconds: float) -> str:

@@ -1,7 +1,7 @@
 """AsyncRunner: runs a node whose `work(item)` is a coroutine, such as a `MapAsync`, on several items at once.
 
-In its turns the runner takes items from its input, and gives each a `_Slot` in the queue `slots`. Worker tasks take
-slots from `todo` and await the calls. Later turns send the finished results, in their order unless the node is
+In its turns the runner takes items from its input, and gives each a `_AsyncSlot` in the queue `slots`. Worker tasks
+take slots from `todo` and await the calls. Later turns send the finished results, in their order unless the node is
 unordered.
 
 Watermarks (promises about event time) and barriers (checkpoints, configurations, the end) are both called marks. They
@@ -9,7 +9,7 @@ must not overtake items, so they wait in `slots` too. After a barrier nothing is
 exception is a checkpoint at a node without state: new calls begin meanwhile, so that frequent checkpoints do not leave
 the workers idle, and only their results wait.
 
-A `_Slot` is an entry of that queue. In the names `slot_count` and `slots_used`, however, a slot is one of the
+A `_AsyncSlot` is an entry of that queue. In the names `slot_count` and `slots_used`, however, a slot is one of the
 `concurrency` places for a call.
 
 The base class `NodeRunner` reads the inputs in `step`, gives each batch to `process`, and acts on marks in `mark`. The
@@ -32,7 +32,7 @@ from streamweave_lab.engine.core.channel import Channel, Entry
 from streamweave_lab.engine.core.failures.contained_exits import is_loop_ending, start_task
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, NodeSnapshot, Turns
 from streamweave_lab.engine.core.runners.node import NodeRunner
-from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, Call, CallWatch
+from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, CallWatch, PendingCall
 from streamweave_lab.errors import SetAsideError
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.facts import has_own_code
@@ -47,7 +47,7 @@ _GRACE_SECONDS = 1.0
 """How long a call that has timed out may clean up before its item leaves."""
 
 
-class _Slot:
+class _AsyncSlot:
     """An item in flight, or a watermark or barrier that waits until everything before it has left."""
 
     __slots__ = (
@@ -114,9 +114,9 @@ class AsyncRunner(NodeRunner):
 
     def __init__(self, core: Turns, index: int, node: Node) -> None:
         super().__init__(core, index, node)
-        self.slots: deque[_Slot] = deque()
+        self.slots: deque[_AsyncSlot] = deque()
         """In order of arrival: everything that was taken in and has not been sent."""
-        self.todo: deque[_Slot] = deque()
+        self.todo: deque[_AsyncSlot] = deque()
         """The slots whose calls have not begun."""
         self.in_flight = 0
         """How many calls are being awaited."""
@@ -132,9 +132,9 @@ class AsyncRunner(NodeRunner):
         """The seconds of the longest call that has ended."""
         self._free_marks = 0
         """How many watermarks in `slots` do not count towards `bound`."""
-        self._before_checkpoint: set[_Slot] | None = None
+        self._before_checkpoint: set[_AsyncSlot] | None = None
         """While calls go on behind the barrier of a checkpoint: what was in `slots` when it came."""
-        self._finished_early: list[_Slot] = []
+        self._finished_early: list[_AsyncSlot] = []
         """Unordered results that wait for that barrier."""
         self._received_before = 0
         """How many items the input had delivered when that barrier came."""
@@ -142,7 +142,7 @@ class AsyncRunner(NodeRunner):
         """How many workers count as busy since `_work_since`."""
         self._work_since = 0.0
         self.use_logic(self.hand_out)
-        self._finished_slots: list[_Slot] = []
+        self._finished_slots: list[_AsyncSlot] = []
         """Slots whose calls have ended since results were last sent."""
         self._sleeping: deque[asyncio.Future[None]] = deque()
         """A future for each worker that waits for an item."""
@@ -248,7 +248,7 @@ class AsyncRunner(NodeRunner):
         first: float | Moments = next(owed, ())
         return first if isinstance(first, tuple) else (first,)  # the slots of a pool have whole batches
 
-    def _is_owed(self, slot: _Slot) -> bool:
+    def _is_owed(self, slot: _AsyncSlot) -> bool:
         """Return whether the item of a slot is still to be handled or sent. A sink is done when its call is."""
         return "out" in self.outs or not slot.done or slot.error is not None
 
@@ -316,7 +316,7 @@ class AsyncRunner(NodeRunner):
             self._allow_calls(self.node.concurrency)  # a user's node may have set it in `opened` or `configure`
         times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]  # None: no event time
         now = self.core.clock.now()
-        slots = [_Slot(item, time, None, now) for item, time in zip(batch.items, times, strict=True)]
+        slots = [_AsyncSlot(item, time, None, now) for item, time in zip(batch.items, times, strict=True)]
         read_at = self.read_at or (now,)
         share = len(read_at) / len(slots)
         for index, slot in enumerate(slots):
@@ -325,7 +325,7 @@ class AsyncRunner(NodeRunner):
         self.slots.extend(slots)
         self._give_to_workers(slots)
 
-    def _give_to_workers(self, slots: list[_Slot]) -> None:
+    def _give_to_workers(self, slots: list[_AsyncSlot]) -> None:
         if self._keeps_originals:
             for slot in slots:
                 slot.record_items()
@@ -344,7 +344,7 @@ class AsyncRunner(NodeRunner):
             self._received_before = channel.received
         elif isinstance(mark, Barrier):
             self._waits_for_barrier = True
-        self._append_mark(_Slot(None, None, (channel, mark)))
+        self._append_mark(_AsyncSlot(None, None, (channel, mark)))
 
     def _may_work_past(self, barrier: Barrier) -> bool:
         """Return whether new calls may begin while this barrier waits: a checkpoint at a node without state."""
@@ -360,7 +360,7 @@ class AsyncRunner(NodeRunner):
         later = 0 if self._before_checkpoint is None else self.ins[0].received - self._received_before
         return Counter({self.ins[0].name: later} if later else {})
 
-    def _append_mark(self, slot: _Slot) -> None:
+    def _append_mark(self, slot: _AsyncSlot) -> None:
         """Add a watermark or barrier to `slots`."""
         if self._is_free_mark(slot):
             last = self.slots[-1] if self.slots else None
@@ -371,7 +371,7 @@ class AsyncRunner(NodeRunner):
                 self._free_marks += 1
         self.slots.append(slot)
 
-    def _is_free_mark(self, slot: _Slot) -> bool:
+    def _is_free_mark(self, slot: _AsyncSlot) -> bool:
         """Return whether this is a watermark that does not count towards `bound`.
 
         A slow node may get its items one by one, each with a watermark. Those must not take half of its room.
@@ -491,7 +491,7 @@ class AsyncRunner(NodeRunner):
             result = failure = None  # a sleeping worker must not keep them
             self._end_call(slot)
 
-    def _end_call(self, slot: _Slot) -> None:
+    def _end_call(self, slot: _AsyncSlot) -> None:
         self.in_flight -= 1
         self._calls_done += 1
         slot.done = True
@@ -508,7 +508,7 @@ class AsyncRunner(NodeRunner):
         if seconds > SLOW_SECONDS:
             self.calls.slow_call_ended(slot)
 
-    def _calls_under_way(self) -> Iterable[Call]:
+    def _calls_under_way(self) -> Iterable[PendingCall]:
         return (slot for slot in list(self.slots) if slot.worker is not None)
 
     def calls_in(self, call: Any) -> CallsIn:
@@ -525,20 +525,20 @@ class AsyncRunner(NodeRunner):
         else:
             self._abandon(slot)
 
-    def _abandon(self, slot: _Slot) -> None:
+    def _abandon(self, slot: _AsyncSlot) -> None:
         """Go on without a call that ignores its cancellation, unless too many such calls are still running."""
         has_room = len(self.workers) < self._worker_count + MOST_ABANDONED
         if not slot.done and (has_room or isinstance(slot.error, SetAsideError)):
             self._give_up(slot, None)
 
-    def _leave_after_timeout(self, slot: _Slot, worker: asyncio.Task[None], failure: BaseException | None) -> None:
+    def _leave_after_timeout(self, slot: _AsyncSlot, worker: asyncio.Task[None], failure: BaseException | None) -> None:
         """Remove a worker whose call has timed out, and fail its item unless `_abandon` has done that."""
         if worker in self.workers:
             self.workers.remove(worker)
         if not slot.done:
             self._give_up(slot, failure)
 
-    def _give_up(self, slot: _Slot, failure: BaseException | None) -> None:
+    def _give_up(self, slot: _AsyncSlot, failure: BaseException | None) -> None:
         """Fail an item that has timed out, and replace its worker. The traceback of `failure` shows where it waited."""
         if not self.is_cancelled:
             cast("BaseException", slot.error).__cause__ = failure
@@ -566,7 +566,7 @@ class AsyncRunner(NodeRunner):
 
     def _send_results(self) -> None:
         """Send finished results: in order up to the first that is not done, or all of them."""
-        ready: list[_Slot] = []
+        ready: list[_AsyncSlot] = []
         slots = self.slots
         if self.node.ordered:
             while slots and slots[0].done and slots[0].mark is None:
@@ -600,7 +600,7 @@ class AsyncRunner(NodeRunner):
         self._finished_slots = self._finished_early
         self._finished_early = []
 
-    def _merge_marks(self) -> deque[_Slot]:
+    def _merge_marks(self) -> deque[_AsyncSlot]:
         """Merge the watermarks between which no items are left, and return the new `slots`."""
         before = self.slots
         self.slots = deque()
@@ -612,7 +612,7 @@ class AsyncRunner(NodeRunner):
                 self._append_mark(slot)
         return self.slots
 
-    def _send(self, ready: list[_Slot]) -> None:
+    def _send(self, ready: list[_AsyncSlot]) -> None:
         """Send the results of these slots, and reject the items whose calls have failed."""
         refused = [slot for slot in ready if slot.error is not None]
         if refused and self.stopper.stops_at_errors:

@@ -27,7 +27,7 @@ from streamweave_lab.connector_base.driver.after_commit import AfterCommit
 from streamweave_lab.engine.core.interfaces import BUSY, IDLE, Activity, Turns
 from streamweave_lab.engine.core.runners.pending_calls import CallWatch
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
-from streamweave_lab.graph.items.moments import Ledger, Moments
+from streamweave_lab.graph.items.moments import Moments, StayLedger
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.status.losses import Loss
 
@@ -72,7 +72,7 @@ class DestinationRunner(SelectiveRunner):
 
     def __init__(self, core: Turns, index: int, node: DestinationSink) -> None:
         super().__init__(core, index, node)
-        self._unwritten = Ledger()
+        self._unwritten = StayLedger()
         # A file sink does not mind if it gets a watermark only after some later rows.
         self._ignores_watermarks |= users_hook(node, ("advanced",)) is None
 

@@ -24,7 +24,7 @@ from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel
 from streamweave_lab.engine.core.failures.first_items import FIRST_ITEMS
-from streamweave_lab.engine.core.fused_loop import Link, Program
+from streamweave_lab.engine.core.fused_loop import ChainLink, CompiledLoop
 from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.thread_stacks import stacks_of_threads
@@ -60,7 +60,7 @@ _UNBOUND = object()
 """Stands for a configuration while the functions have not been fetched."""
 
 
-class _Edge(NamedTuple):
+class _ChainEdge(NamedTuple):
     """An edge within a chain."""
 
     sender: NodeRunner
@@ -71,7 +71,7 @@ class _Edge(NamedTuple):
     """The only exit that items can take after this edge; None if all items of the chain pass the edge."""
 
 
-class _Totals(NamedTuple):
+class _MemberTotals(NamedTuple):
     """The counters of a member at one moment."""
 
     seconds: float
@@ -92,13 +92,13 @@ class Chain:
         """The configuration for which `_functions` were fetched."""
         self._link_all(set())
         self.bits = sum(runner.bit for runner in self.members)
-        self.running: Program | None = None
+        self.running: CompiledLoop | None = None
         """The loop of the turn that is under way."""
         self.unshared = 0.0
         """Seconds of earlier turns that are not divided among the nodes yet: less than one `TURN_SECONDS`."""
         self._fused_turns_left = 0
         """How many turns the chain may take before its nodes take theirs one by one again."""
-        self._before: list[_Totals] | None = None
+        self._before: list[_MemberTotals] | None = None
         """By member: its counters before the turns that it takes alone."""
         self._shares = [1.0, *(0.0 for _ in self.members[1:])]
         """By member: its share of the time, when the nodes last took turns one by one."""
@@ -232,7 +232,9 @@ class Chain:
         self._functions = [f for node in self._nodes for f in node.functions]
         self._configured = self._head.config
 
-    def _count(self, channel: Channel, n: int, edges: Sequence[_Edge], outs: Sequence[Sized] | None = None) -> None:
+    def _count(
+        self, channel: Channel, n: int, edges: Sequence[_ChainEdge], outs: Sequence[Sized] | None = None
+    ) -> None:
         """Take `n` items from `channel`, and count them on the inner `edges`.
 
         With `outs`, an edge that leads to a single exit counts only the items that came out there.
@@ -283,7 +285,7 @@ class Chain:
             self.share_out(0, 0.0)
         before = self._before
         self._before = now = [
-            _Totals(runner.run_seconds, sum(runner.items_in.values()), runner.errors) for runner in self.members
+            _MemberTotals(runner.run_seconds, sum(runner.items_in.values()), runner.errors) for runner in self.members
         ]
         if before is None:  # the measurement begins now
             return False
@@ -328,8 +330,8 @@ class Chain:
         self._excluded = excluded
         self._nodes: list[Map[Any, Any] | Filter[Any] | Route[Any]] = []
         self._exits: list[tuple[NodeRunner, str]] = []
-        self._edges: list[_Edge] = []
-        self._paths: dict[int, tuple[_Edge, ...]] = {}
+        self._edges: list[_ChainEdge] = []
+        self._paths: dict[int, tuple[_ChainEdge, ...]] = {}
         """By member: the edges on the way to it."""
         self._first = self._link(self._head, (), decided=False)
         self._others = [edge.receiver for edge in self._edges]
@@ -341,11 +343,11 @@ class Chain:
         """The channels that leave the chain."""
         self._decides = any(runner.facts.drops for runner in (self._head, *self._others))
         """Whether the loop has a Filter or a Route."""
-        self._programs: dict[bool, Program] = {}
+        self._programs: dict[bool, CompiledLoop] = {}
         """The compiled loop with event times (True) and without."""
         self._configured = _UNBOUND
 
-    def _link(self, runner: NodeRunner, path: tuple[_Edge, ...], *, decided: bool) -> Link:
+    def _link(self, runner: NodeRunner, path: tuple[_ChainEdge, ...], *, decided: bool) -> ChainLink:
         """Add a node and those after it. `path` leads to it, and has a Filter or Route if `decided`."""
         if runner not in self.members:
             self.members.append(runner)
@@ -355,9 +357,9 @@ class Chain:
         decides = bool(runner.facts.drops)
         ports = [port for port in node.outputs if port != "error"]
         follow = [self._follow(runner, port, path, decided=decided or decides) for port in ports]
-        return Link(member, len(node.functions), follow, decides)
+        return ChainLink(member, len(node.functions), follow, decides)
 
-    def _follow(self, runner: NodeRunner, port: str, path: tuple[_Edge, ...], *, decided: bool) -> Link | int:
+    def _follow(self, runner: NodeRunner, port: str, path: tuple[_ChainEdge, ...], *, decided: bool) -> ChainLink | int:
         """Return what comes after a port: the link of the next member, or the number of a new exit."""
         channels = runner.outs[port]
         receiver = self._core.runners[channels[0].receiver] if len(channels) == 1 else None
@@ -367,12 +369,12 @@ class Chain:
             self._exits.append((runner, port))
             return len(self._exits) - 1
         # After a Filter or Route only Maps follow, so this edge leads to the next exit that will be added.
-        edge = _Edge(runner, port, channels[0], receiver, len(self._exits) if decided else None)
+        edge = _ChainEdge(runner, port, channels[0], receiver, len(self._exits) if decided else None)
         self._edges.append(edge)
         return self._link(receiver, (*path, edge), decided=decided)
 
-    def _compiled(self, timed: bool) -> Program:
-        program = self._programs[timed] = Program(self._first, len(self._exits), timed=timed)
+    def _compiled(self, timed: bool) -> CompiledLoop:
+        program = self._programs[timed] = CompiledLoop(self._first, len(self._exits), timed=timed)
         return program
 
 

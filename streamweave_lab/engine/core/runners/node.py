@@ -32,7 +32,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.channel import Alignment, Channel, Entry
-from streamweave_lab.engine.core.event_time.watermarks import Frontier
+from streamweave_lab.engine.core.event_time.watermarks import InputFrontier
 from streamweave_lab.engine.core.failures.interrupts import callback_failure
 from streamweave_lab.engine.core.failures.reopening import Reopening, must_reopen
 from streamweave_lab.engine.core.interfaces import (
@@ -41,7 +41,7 @@ from streamweave_lab.engine.core.interfaces import (
     IDLE,
     Activity,
     NodeSnapshot,
-    Timer,
+    ScheduledCall,
     Turns,
 )
 from streamweave_lab.engine.core.runners.base import RunnerBase
@@ -71,7 +71,7 @@ class NodeRunner(RunnerBase):
         """The index in `ins` of the input that is tried first in the next turn."""
         self._wakeups: list[float] = []
         """A heap of the times that the node has passed to `wake_at`."""
-        self._alarm: Timer | None = None
+        self._alarm: ScheduledCall | None = None
         """The timer for the earliest of `_wakeups`."""
         only_keeps = self.facts.keeps and not (self.facts.expires_by_event_time or users_hook(node, ("advanced",)))
         self._ignores_watermarks = isinstance(node, Sink) and bool(only_keeps or type(node).advanced is Node.advanced)
@@ -88,7 +88,7 @@ class NodeRunner(RunnerBase):
         if self.ins:
             self.reading = self.ins[0]
         self.alignment = Alignment(self.ins) if len(self.ins) > 1 else None
-        self.progress = Frontier(self.ins)
+        self.progress = InputFrontier(self.ins)
         """Tracks the watermarks of the inputs. Their minimum becomes `frontier`."""
 
     @property

@@ -22,7 +22,7 @@ from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
 from streamweave_lab.status.incidents.hangs import CallsIn
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.core.interfaces import Timer, Turns
+    from streamweave_lab.engine.core.interfaces import ScheduledCall, Turns
 
 _TIMES_USUAL = 3
 """A call hangs if it takes so many times as long as the slow calls that are usual for its node."""
@@ -40,7 +40,7 @@ _TICK = 1e-6
 """The event loop may call up to one tick of the clock too early."""
 
 
-class Call(Protocol):
+class PendingCall(Protocol):
     """A call of the user's code that has begun and not returned."""
 
     began: float
@@ -51,7 +51,7 @@ class Call(Protocol):
         """Return the item that the call is working on, or all that it may be if that is not known."""
 
 
-class Hang(NamedTuple):
+class HangText(NamedTuple):
     """A call that hangs, in words."""
 
     sentence: str
@@ -87,7 +87,7 @@ class CallWatch:
         self,
         core: Turns,
         runner: Any,
-        under_way: Callable[[], Iterable[Call]],
+        under_way: Callable[[], Iterable[PendingCall]],
         time_out: Callable[[Any, CallTimeoutError], None],
     ) -> None:
         self._core = core
@@ -100,16 +100,16 @@ class CallWatch:
         """When `timeout` was last changed."""
         self.has_ended_calls = False
         """Whether any call was told to end. Such a call may go on for ever."""
-        self.hang: Hang | None = None
+        self.hang: HangText | None = None
         """Set while a call hangs."""
-        self.timer: Timer | None = None
+        self.timer: ScheduledCall | None = None
         """If this is None when a call begins, call `start_timer`."""
         self.report: Callable[..., object] = lambda *_, **__: None
         """Reports an event. The run sets it."""
         self.write: Callable[[str, Any, int], str] = lambda *_: ""
         """Returns the redacted text of an item, given a port, the item and a maximum length. The run sets it."""
-        self._hanging_call: Call | None = None
-        self._set_aside: set[Call] = set()
+        self._hanging_call: PendingCall | None = None
+        self._set_aside: set[PendingCall] = set()
         """The calls that were set aside, while they clean up."""
         self._slow_periods: deque[_SlowPeriod] = deque(maxlen=8)
         self._slow_calls = 0
@@ -141,13 +141,13 @@ class CallWatch:
         self._timeout_since = self._core.clock.now()
         self._check()
 
-    def hanging_calls(self) -> list[Call]:
+    def hanging_calls(self) -> list[PendingCall]:
         """Return the calls that hang and are not being set aside already, the oldest first."""
         now = self._core.clock.now()
         latest = now + _TICK - self.patience(now)
         return [call for call in self._under_way() if call.began <= latest and call not in self._set_aside]
 
-    def set_aside(self, calls: list[Call]) -> None:
+    def set_aside(self, calls: list[PendingCall]) -> None:
         """End these calls. Their items fail, and get no further attempt."""
         self._set_aside.update(calls)
         for call in calls:
@@ -160,7 +160,7 @@ class CallWatch:
             self._check()
         return bool(self._set_aside)
 
-    def _end(self, call: Call, error: CallTimeoutError) -> None:
+    def _end(self, call: PendingCall, error: CallTimeoutError) -> None:
         call.is_timed_out = self.has_ended_calls = True
         self._time_out(call, error)
 
@@ -168,7 +168,7 @@ class CallWatch:
         """Set the timer, because a call begins."""
         self._check_at(self._core.clock.now() + (self.timeout or HANGS_SECONDS))
 
-    def slow_call_ended(self, call: Call, items: int = 1) -> None:
+    def slow_call_ended(self, call: PendingCall, items: int = 1) -> None:
         """Learn from a call that took more than SLOW_SECONDS, and is no longer under way."""
         now, began, periods = self._core.clock.now(), call.began, self._slow_periods
         if call.is_timed_out:  # it says nothing about how long calls take
@@ -243,7 +243,7 @@ class CallWatch:
             self.report("node.continued", f"{self._name} no longer has a call that hangs", node=self._name)
         return None if oldest is None else oldest.began + patience
 
-    def _note_hang(self, call: Call, patience: float) -> None:
+    def _note_hang(self, call: PendingCall, patience: float) -> None:
         """Record that `call` hangs, and report it unless another one was hanging already."""
         if call is self._hanging_call or self._core.halted:
             return
@@ -256,11 +256,11 @@ class CallWatch:
         others = f" or one of the {len(items) - 1:,} after it" if len(items) > 1 else ""
         self._hanging_call = call
         item = self.write(f"{name}.in", items[0], 80) + others
-        self.hang = Hang(sentence, item, name, has_error_edge, self._runner.calls_in(call))
+        self.hang = HangText(sentence, item, name, has_error_edge, self._runner.calls_in(call))
         if is_first:
             self.report("node.hanging", sentence, level="warning", node=name, item=items[0])
 
-    def _remedy(self, call: Call, has_error_edge: bool) -> str:
+    def _remedy(self, call: PendingCall, has_error_edge: bool) -> str:
         """Return what ends a hang now, and what prevents the next."""
         if call.is_timed_out:
             prevention = "make its function end when it is cancelled"

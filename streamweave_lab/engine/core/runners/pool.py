@@ -1,8 +1,8 @@
 """The workers of a `Map` with `workers=`: threads that call the function themselves, or have a process call it.
 
 The node's runner, on the event loop, gives each worker `WorkBatch`es through a queue. The worker fills in the results,
-and reports to its `Owner`. If a process dies or something cannot be pickled, the batch is tried again one item at a
-time, so that only the guilty item fails.
+and reports to its `WorkerListener`. If a process dies or something cannot be pickled, the batch is tried again one item
+at a time, so that only the guilty item fails.
 """
 
 from __future__ import annotations
@@ -18,7 +18,12 @@ from queue import Empty, SimpleQueue
 from typing import Any, Protocol
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.core.runners.pool_process import Program, UnreadableError, WorkerGoneError, WorkerProcess
+from streamweave_lab.engine.core.runners.pool_process import (
+    NotPickledError,
+    WorkerFunction,
+    WorkerGoneError,
+    WorkerProcess,
+)
 from streamweave_lab.errors import WorkerLostError
 from streamweave_lab.operators.map_process import call_each, timed
 from streamweave_lab.showing import how_many
@@ -47,7 +52,7 @@ class WorkBatch:
         "unstarted",
     )
 
-    def __init__(self, program: Program, slots: list[Any], items: list[Any]) -> None:
+    def __init__(self, program: WorkerFunction, slots: list[Any], items: list[Any]) -> None:
         self.program = program
         """The function to call, in the form that a thread or a process needs."""
         self.slots = slots
@@ -99,11 +104,11 @@ class WorkBatch:
         return rest
 
 
-_NO_MORE = WorkBatch(Program(repr, for_process=False), [], [])
+_NO_MORE = WorkBatch(WorkerFunction(repr, for_process=False), [], [])
 """Tells a worker to end."""
 
 
-class Owner(Protocol):
+class WorkerListener(Protocol):
     """Gets the reports of a worker, in the worker's thread. The methods must not wait."""
 
     def is_loop_closed(self) -> bool:
@@ -131,7 +136,7 @@ def _call_for_each(work: WorkBatch) -> None:
 class WorkerQueue(threading.Thread):
     """A worker that calls the function in its own thread, one batch after the other."""
 
-    def __init__(self, name: str, owner: Owner, call: Callable[[WorkBatch], None] = _call_for_each) -> None:
+    def __init__(self, name: str, owner: WorkerListener, call: Callable[[WorkBatch], None] = _call_for_each) -> None:
         super().__init__(name=f"worker of {name}", daemon=True)
         self._call = call
         self.node = name
@@ -213,7 +218,7 @@ class ProcessQueue(WorkerQueue):
     oldest batch, and had not begun the later ones.
     """
 
-    def __init__(self, name: str, owner: Owner) -> None:
+    def __init__(self, name: str, owner: WorkerListener) -> None:
         super().__init__(name, owner)
         self._process = WorkerProcess()
         self._pending: deque[WorkBatch] = deque()
@@ -250,7 +255,7 @@ class ProcessQueue(WorkerQueue):
                 self._sent_count = 0
                 work.suspect = True
                 continue
-            except UnreadableError:
+            except NotPickledError:
                 # Something cannot be pickled. Sending one item at a time to an idle process shows which.
                 if self._sent_count > 1:  # the process still has a later batch, so it is not idle
                     self._process.discard()
@@ -287,7 +292,7 @@ class ProcessQueue(WorkerQueue):
         """Send a batch and return True. If it cannot be pickled, raise for the oldest batch, and else return False."""
         try:
             self._process.send(work.program, work.items)
-        except UnreadableError:
+        except NotPickledError:
             work.suspect = True
             if self._pending[0] is work:
                 raise
@@ -306,7 +311,7 @@ class ProcessQueue(WorkerQueue):
                 work.durations += durations
                 work.out += out
                 work.failed += [(index, error) for _, error in failed]
-            except UnreadableError as unreadable:
+            except NotPickledError as unreadable:
                 work.failed.append((index, unreadable.error))
             except WorkerGoneError as gone:
                 if self._stopped:

@@ -1,6 +1,6 @@
 """WorkersRunner: runs a `Map` with `workers=`, whose function is called in threads or processes.
 
-The runner lives on the event loop. Each batch that it takes in gets a `_Slot`. Waiting slots are packed into a
+The runner lives on the event loop. Each batch that it takes in gets a `_PoolSlot`. Waiting slots are packed into a
 `WorkBatch` of about `BATCH_SECONDS` of work for the least busy worker. The results are unpacked into the slots again,
 and the base class sends them on in order. It also makes watermarks and barriers (checkpoints, the end) wait for the
 slots before them.
@@ -22,9 +22,15 @@ from typing import Any
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
-from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, Call
-from streamweave_lab.engine.core.runners.pool import BATCHES_PER_WORKER, Owner, ProcessQueue, WorkBatch, WorkerQueue
-from streamweave_lab.engine.core.runners.pool_process import Program
+from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, PendingCall
+from streamweave_lab.engine.core.runners.pool import (
+    BATCHES_PER_WORKER,
+    ProcessQueue,
+    WorkBatch,
+    WorkerListener,
+    WorkerQueue,
+)
+from streamweave_lab.engine.core.runners.pool_process import WorkerFunction
 from streamweave_lab.errors import SetAsideError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.moments import Moments
@@ -41,7 +47,7 @@ _SECONDS_BETWEEN_LOSSES = 1.0
 """The least time between two reports of lost processes."""
 
 
-class _Slot:
+class _PoolSlot:
     """A batch that was taken in, and its results. Several small ones are sent to a worker together."""
 
     __slots__ = ("batch", "came", "channel", "done", "error", "failed", "mark", "original", "out", "read_at")
@@ -72,7 +78,9 @@ class WorkersRunner(AsyncRunner):
         node.awaits = True
         self.map = node
         self.worker_count, self.has_processes = self._pool()
-        self.slot_count = self.worker_count  # for the engine: how many calls there are at once; unrelated to `_Slot`
+        self.slot_count = (
+            self.worker_count
+        )  # for the engine: how many calls there are at once; unrelated to `_PoolSlot`
         node.concurrency = BATCHES_PER_WORKER * self.worker_count * LARGEST_WORK_BATCH
         self.queues: list[WorkerQueue] = []
         self.work_batch_size = 1
@@ -85,7 +93,7 @@ class WorkersRunner(AsyncRunner):
         """Workers that have timed out or were set aside, and have not ended."""
         self._handed_out = 0
         """How many items were taken in so far."""
-        self._program: Program | None = None
+        self._program: WorkerFunction | None = None
         """The node's function, wrapped for the workers."""
         self._loss_reported_at: float | None = None
         """When a lost process was last reported."""
@@ -124,8 +132,8 @@ class WorkersRunner(AsyncRunner):
             for _ in range(self.worker_count):
                 self._start_worker()
         if self._program is None or self._program.function is not self.map.logic:  # a new configuration rebinds it
-            self._program = Program(self.map.logic, self.has_processes)
-        slot: Any = _Slot(batch, self.reading, self.core.clock.now(), self.read_at)
+            self._program = WorkerFunction(self.map.logic, self.has_processes)
+        slot: Any = _PoolSlot(batch, self.reading, self.core.clock.now(), self.read_at)
         self.slots.append(slot)
         self.todo.append(slot)
         self.items_inside += len(batch.items)
@@ -192,7 +200,7 @@ class WorkersRunner(AsyncRunner):
         fits = int(BATCH_SECONDS * items / seconds) if seconds > 0 else LARGEST_WORK_BATCH
         return max(1, min(LARGEST_WORK_BATCH, fits, self.work_batch_size * 2))
 
-    def _new_worker(self, owner: Owner) -> WorkerQueue:
+    def _new_worker(self, owner: WorkerListener) -> WorkerQueue:
         return (ProcessQueue if self.has_processes else WorkerQueue)(self.node.name, owner)
 
     def _items_of(self, slots: list[Any]) -> Any:
@@ -219,7 +227,7 @@ class WorkersRunner(AsyncRunner):
         if now - work.began > SLOW_SECONDS:
             self.calls.slow_call_ended(work, len(work.items))
 
-    def _calls_under_way(self) -> Iterable[Call]:
+    def _calls_under_way(self) -> Iterable[PendingCall]:
         current = (queue.current for queue in list(self.queues))
         return sorted((work for work in current if work is not None), key=lambda work: work.began)
 

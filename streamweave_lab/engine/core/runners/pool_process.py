@@ -40,7 +40,7 @@ class WorkerGoneError(Exception):
         super().__init__(f"worker process {pid} {how}")
 
 
-class UnreadableError(Exception):
+class NotPickledError(Exception):
     """One side could not pickle or unpickle something."""
 
     def __init__(self, error: Exception) -> None:
@@ -52,7 +52,7 @@ class UnfitError(RuntimeError):
     """No worker process can load the function."""
 
 
-class Program:
+class WorkerFunction:
     """The user's function, and its pickled form if it is sent to a process."""
 
     def __init__(self, function: Callable[[Any], Any], for_process: bool) -> None:
@@ -72,13 +72,13 @@ class WorkerProcess:
 
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
-        self._loaded: Program | None = None
+        self._loaded: WorkerFunction | None = None
         """The function that the present process has loaded."""
         self._lock = threading.Lock()
         self._killed = False
         """Set by `kill`. No process is started after that."""
 
-    def send(self, program: Program, items: list[Any]) -> None:
+    def send(self, program: WorkerFunction, items: list[Any]) -> None:
         """Send items, and before them the function if the process does not have it.
 
         Raises: WorkerGoneError; UnreadableError if an item cannot be pickled, and then nothing was sent.
@@ -86,7 +86,7 @@ class WorkerProcess:
         try:
             body = as_bytes(items)
         except user_failure() as error:
-            raise UnreadableError(_pickling_error(error)) from error
+            raise NotPickledError(_pickling_error(error)) from error
         if self._loaded is not program:
             self._load(program)
         self._write(worker.ITEMS, body)
@@ -94,15 +94,15 @@ class WorkerProcess:
     def outcome(self) -> tuple[list[Any], list[tuple[int, BaseException]], float, list[float]]:
         """Wait for the answer to the oldest list of items: results, errors by index, and seconds in all and for each.
 
-        Raises: WorkerGoneError, UnreadableError.
+        Raises: WorkerGoneError, NotPickledError.
         """
         frame = self._read()
         try:
             content = pickle.loads(memoryview(frame)[1:])  # noqa: S301 - from the process that was started here
         except user_failure() as error:
-            raise UnreadableError(_pickling_error(error)) from error
+            raise NotPickledError(_pickling_error(error)) from error
         if frame[0] == worker.UNREADABLE:
-            raise UnreadableError(content)
+            raise NotPickledError(content)
         out, failed, seconds, durations = content
         return out, failed, seconds, durations
 
@@ -157,7 +157,7 @@ class WorkerProcess:
                 stream.close()
         return WorkerGoneError(process.pid, _describe_exit(process.returncode))
 
-    def _load(self, program: Program) -> None:
+    def _load(self, program: WorkerFunction) -> None:
         """Have a process load the function, and start one if there is none. Raises: UnfitError."""
         for _ in range(_MOST_STARTS):
             if self._process is None:

@@ -18,7 +18,7 @@ from math import ceil, inf
 from typing import Any, cast
 
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.runners.async_node import AsyncRunner, _Slot
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner, _AsyncSlot
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.graph.batch import Barrier, Batch
 from streamweave_lab.graph.items.moments import joined
@@ -154,7 +154,7 @@ class AsyncRetryRunner(AsyncRunner, WaitingRunner):
         """Whether a repeated attempt is under way. Watermarks have passed its item, so it cannot count as unread."""
         return bool(self.node._in_flight)
 
-    def _give_to_workers(self, slots: list[_Slot]) -> None:
+    def _give_to_workers(self, slots: list[_AsyncSlot]) -> None:
         self._keeps_originals |= self.node._attempts > 1
         super()._give_to_workers(slots)
 
@@ -170,7 +170,7 @@ class AsyncRetryRunner(AsyncRunner, WaitingRunner):
         super()._send_results()
         self._release_marks()
 
-    def _send(self, ready: list[_Slot]) -> None:
+    def _send(self, ready: list[_AsyncSlot]) -> None:
         """Send the results of these attempts, except for failures that the node will try again."""
         retries = [slot for slot in ready if slot in self.node._in_flight]
         settled = []

@@ -19,7 +19,7 @@ from typing import Any, Protocol
 
 from streamweave_lab.engine.core.event_time.downtime import active_until_mark
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
-from streamweave_lab.engine.core.event_time.watermarks import Frontier
+from streamweave_lab.engine.core.event_time.watermarks import InputFrontier
 from streamweave_lab.engine.core.failures.reopening import restarts_from_snapshot
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -58,7 +58,7 @@ class Restorable(Protocol):
 
     newest_snapshots: dict[str, NodeSnapshot]
     sinks: set[int]  # their indexes
-    progress: Frontier[int]  # the event time that all sinks have reached
+    progress: InputFrontier[int]  # the event time that all sinks have reached
 
 
 def capture(runner: NodeRunner, *, is_final: bool = False) -> NodeSnapshot:

@@ -20,11 +20,11 @@ from typing import Any
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
-from streamweave_lab.operators.keyed.table import SAVED_AT_ONCE, Change, HasTables, Table
+from streamweave_lab.operators.keyed.table import SAVED_AT_ONCE, Change, HasTables, StateTable
 from streamweave_lab.operators.values.copies import copy_state, copying_snapshot, copying_state
 from streamweave_lab.operators.values.value_shapes import is_lighter
 from streamweave_lab.state.codec.codec import decode, encode
-from streamweave_lab.state.codec.deltas import ENCODING, Frame, TableMark, last_frame, with_tables
+from streamweave_lab.state.codec.deltas import ENCODING, DeltaFrame, TableMark, last_frame, with_tables
 from streamweave_lab.state.codec.frame_spool import FrameSpool
 from streamweave_lab.state.committing import Committing
 from streamweave_lab.state.pieces import Pieces, pieces_of
@@ -65,7 +65,7 @@ class _Log:
         self._base_bytes = 0
         """The size of the base; 0 until it is packed."""
 
-    def should_be_replaced(self, tables: Sequence[Table]) -> bool:
+    def should_be_replaced(self, tables: Sequence[StateTable]) -> bool:
         """Return whether to begin a new log: the changes outweigh the base, or most keys are gone or new."""
         keys = sum(map(len, tables))
         # A table that does not note its changes is written whole, so its keys count as new.
@@ -183,7 +183,7 @@ class StateLog:
             table.forget_changes()
         return (yield from copying_snapshot(self._node))
 
-    def _log_tables(self, log: _Log, tables: Sequence[Table]) -> Generator[None, None, LoggedState]:
+    def _log_tables(self, log: _Log, tables: Sequence[StateTable]) -> Generator[None, None, LoggedState]:
         """Add the changes of all tables to `log`, and return the snapshot that refers to them."""
         frames = log.frames
         first = frames.count
@@ -201,7 +201,7 @@ class StateLog:
         return state
 
 
-def _add_table(log: _Log, table: Table, frames: FrameSpool) -> Generator[None, None, int]:
+def _add_table(log: _Log, table: StateTable, frames: FrameSpool) -> Generator[None, None, int]:
     """Add the frames for what has changed in a table, and return its number in the log."""
     name, number = table.stored_as or ("", 0)  # the log that the table was last written to, and its number there
     if name == log.pieces.log and (changes := table.changes()) is not None:
@@ -225,7 +225,7 @@ def _checked(changes: Iterable[Change]) -> Iterator[Change]:
         yield kind, keys
 
 
-def _encode_changes(table: Table, number: int, changes: Iterable[Change], frames: FrameSpool) -> Generator[None]:
+def _encode_changes(table: StateTable, number: int, changes: Iterable[Change], frames: FrameSpool) -> Generator[None]:
     """Encode the changes of the table with this number into `frames`, and yield after each frame."""
     keys_per_frame = 64  # adapts, so that each frame stays just below _FRAME_WEIGHT
     for kind, keys in changes:
@@ -238,14 +238,14 @@ def _encode_changes(table: Table, number: int, changes: Iterable[Change], frames
                     values[at : at + SAVED_AT_ONCE] = map(table.save, values[at : at + SAVED_AT_ONCE])
                     yield
             if is_lighter((frame_keys, values), _FRAME_WEIGHT):
-                frames.add(Frame(kind, number, encode([frame_keys, values])))
+                frames.add(DeltaFrame(kind, number, encode([frame_keys, values])))
                 keys_per_frame = max(keys_per_frame, len(frame_keys) + 1 + len(frame_keys) // 4)  # a quarter more
             elif len(frame_keys) > 1:  # too heavy, so try again with fewer keys
                 keys_per_frame = len(frame_keys) // 2
                 yield
                 continue
             else:  # one large value: it is copied in turns, and encoded in a thread
-                frames.add(Frame(kind, number, (yield from copying_state([frame_keys, values]))))
+                frames.add(DeltaFrame(kind, number, (yield from copying_state([frame_keys, values]))))
             done += len(frame_keys)
             yield
         yield

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge
 from streamweave_lab.engine.core.watchers.changes import ChangeCounts
 from streamweave_lab.engine.core.watchers.rules import RuleWatch
-from streamweave_lab.engine.core.watchers.tally import Tally
+from streamweave_lab.engine.core.watchers.tally import NodeTally
 from streamweave_lab.grouping import totals
 from streamweave_lab.status.counters import sum_counts
 
@@ -28,7 +28,7 @@ def counts_of(runner: NodeRunner) -> dict[str, Any]:
     # An async node with a single port may already have taken items that belong after the checkpoint.
     later = runner.taken_behind_barrier
     gauge = runner.watcher(Gauge)
-    tally = runner.watcher(Tally)
+    tally = runner.watcher(NodeTally)
     return {
         "in": {port: items - later.total() for port, items in runner.items_in.items()},
         "out": runner.items_out.copy(),
@@ -68,7 +68,7 @@ def continue_counts(runner: NodeRunner, counts: Mapping[str, Any]) -> None:
     if gauge := runner.watcher(Gauge):
         gauge.count_from_here()  # its histogram is not saved, and starts empty
         gauge.partly_late_earlier = counts.get("partly_late", 0)
-    if tally := runner.watcher(Tally):
+    if tally := runner.watcher(NodeTally):
         tally.continue_from(counts.get("tally", {}))
     if changes := runner.watcher(ChangeCounts):
         changes.continue_from(counts.get("changes", {}))

@@ -59,7 +59,7 @@ _INCOMPLETE = re.compile(r"\blambda\b|…|\.\.\.")
 
 
 @dataclass(frozen=True)
-class Change:
+class ChangedArgument:
     """An argument of a node that differs from the one with which its state was made."""
 
     node: str
@@ -107,7 +107,7 @@ def _fold_parts(arguments: Mapping[str, object]) -> Iterator[tuple[str, object]]
             yield from ((f"{argument}[{name!r}]", part) for name, part in value.parts.items())
 
 
-def changes(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> Iterator[Change]:
+def changes(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> Iterator[ChangedArgument]:
     """Yield each argument in `graph` that differs from the one with which the state in `kept` was made."""
     for name, entry in kept.items():
         before: dict[str, Any] = entry.marks.get(MARK, {})
@@ -123,7 +123,7 @@ def changes(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> Iterator[Change]:
             is_same_kind = _with_sorted_sets(was.kind) == _with_sorted_sets(is_now.kind)
             is_edited = argument in fingerprints and fingerprints[argument] != now[_CODE].get(argument)
             if not is_same_kind or not was.is_same_function(is_now, same_python=same_python, is_edited=is_edited):
-                yield Change(name, argument, str(was), str(is_now), may_fit=is_same_kind, is_view=is_view)
+                yield ChangedArgument(name, argument, str(was), str(is_now), may_fit=is_same_kind, is_view=is_view)
 
 
 def aggregate_kinds(described: Mapping[str, Any], argument: str) -> dict[str, str]:

@@ -25,10 +25,10 @@ def watch_tallies(core: Core) -> None:
     for runner in core.runners:
         filters_changes = runner.facts.changes and "unmatched" not in runner.facts.counters
         if core.measures and runner.facts.tally and not filters_changes:
-            runner.attach(Tally(runner, runner.facts.tally))
+            runner.attach(NodeTally(runner, runner.facts.tally))
 
 
-class Tally(Watcher):
+class NodeTally(Watcher):
     """The two counters of one node."""
 
     def __init__(self, runner: RunnerBase, rule: TallyRule) -> None:

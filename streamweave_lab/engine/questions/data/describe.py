@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
     from streamweave_lab.engine.questions.data.field_look import FieldLook
     from streamweave_lab.engine.questions.data.look import Effort
-    from streamweave_lab.engine.questions.data.tally import Tally
+    from streamweave_lab.engine.questions.data.tally import LookTally
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.status.document import Status
 
@@ -75,7 +75,7 @@ class DescribeQuestion(_PortQuestion[Description], LookingQuestion[Description])
         part = await self.answer_on_shard(run)
         return part if isinstance(part, Description) else await run_in_slices(part.described(self.port))
 
-    async def answer_on_shard(self, run: Execution) -> Tally | Description:
+    async def answer_on_shard(self, run: Execution) -> LookTally | Description:
         """Return the counts of the values, or an empty description if the run had ended."""
         looked = await self.look(run)
         if looked is None:
@@ -83,7 +83,7 @@ class DescribeQuestion(_PortQuestion[Description], LookingQuestion[Description])
         look, seen = looked
         return await run_in_slices(cast("FieldLook", look).tallied(seen))
 
-    def combined(self, parts: Mapping[int, Tally | Description]) -> Description:
+    def combined(self, parts: Mapping[int, LookTally | Description]) -> Description:
         """Add up the counts of the shards that had not ended."""
         tallies = [part for part in parts.values() if not isinstance(part, Description)]
         for tally in tallies[1:]:

@@ -6,8 +6,8 @@ from collections.abc import Generator
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.questions.data.flat_rows import Flattener
-from streamweave_lab.engine.questions.data.look import Effort, Look, Seen, WatchedPort
-from streamweave_lab.engine.questions.data.tally import Tally
+from streamweave_lab.engine.questions.data.look import DataLook, Effort, Seen, WatchedPort
+from streamweave_lab.engine.questions.data.tally import LookTally
 from streamweave_lab.engine.questions.port_listeners import outputs_by_port
 from streamweave_lab.engine.questions.slices import run_at_once
 from streamweave_lab.graph.items.redaction import show_item
@@ -18,18 +18,18 @@ if TYPE_CHECKING:
 _ROWS_AT_ONCE = 1000
 
 
-class FieldLook(Look):
+class FieldLook(DataLook):
     """Keeps a sample of flat rows."""
 
     def __init__(self, run: Execution, port: str, effort: Effort) -> None:
         self._flattener = Flattener(port, run.events.texts, has_cells=bool(run.core.field_uses))
-        self._tally = Tally(is_redacted=run.graph.redact is not show_item)
+        self._tally = LookTally(is_redacted=run.graph.redact is not show_item)
         outputs = outputs_by_port(run.graph).get(port, [])
         super().__init__(run.core, [(output, self._flattener) for output in outputs], effort)
 
-    def tallied(self, seen: Seen) -> Generator[None, None, Tally]:
+    def tallied(self, seen: Seen) -> Generator[None, None, LookTally]:
         """Return the counts of what was seen."""
-        tally, self._tally = self._tally, Tally(self._tally.is_redacted)
+        tally, self._tally = self._tally, LookTally(self._tally.is_redacted)
         tally.passed = seen.passed
         tally.seconds = seen.seconds
         tally.paths = self._flattener.paths()

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.watchers.keys import key_row
 from streamweave_lab.engine.questions.base import NodeQuestion
-from streamweave_lab.engine.questions.data.look import Effort, Look, seen_text
+from streamweave_lab.engine.questions.data.look import DataLook, Effort, seen_text
 from streamweave_lab.engine.questions.data.looking import ENDED, LookingQuestion
 from streamweave_lab.graph.facts import keys_by_input
 from streamweave_lab.graph.items.redaction import NOT_SHOWN
@@ -39,7 +39,7 @@ class HotKeysQuestion(NodeQuestion[HotKeys], LookingQuestion[HotKeys]):
     name = "hot-keys"
     answer_type = HotKeys
 
-    def begin_look(self, run: Execution, effort: Effort) -> Look:
+    def begin_look(self, run: Execution, effort: Effort) -> DataLook:
         """Begin to look at the node's inputs. Raises: ValueError if it has no keys."""
         keys = keys_by_input(run.core.by_name[self.node].node)
         if not keys:
@@ -47,7 +47,7 @@ class HotKeysQuestion(NodeQuestion[HotKeys], LookingQuestion[HotKeys]):
                 f"node {self.node!r} has no key; run.describe(port) has the commonest values of each field"
             )
         edges = [edge for edge in run.graph.edges if edge.target.node.name == self.node and edge.target.name in keys]
-        return Look(run.core, [(edge.source, partial(key_row, keys[edge.target.name])) for edge in edges], effort)
+        return DataLook(run.core, [(edge.source, partial(key_row, keys[edge.target.name])) for edge in edges], effort)
 
     async def answer(self, run: Execution) -> HotKeys:
         """Count the keys in this process."""

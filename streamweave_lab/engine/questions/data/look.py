@@ -18,7 +18,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.engine.questions.budget import Budget
-from streamweave_lab.engine.questions.data.sample import Sample, Weighted
+from streamweave_lab.engine.questions.data.sample import RowSample, Weighted
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.on_columns import items_at
@@ -70,7 +70,7 @@ def seen_text(seen: int, passed: int, seconds: float) -> str:
 class WatchedPort(PortListener):
     """The rows of one port."""
 
-    def __init__(self, look: Look, output: Out[Any], row_of: RowMaker) -> None:
+    def __init__(self, look: DataLook, output: Out[Any], row_of: RowMaker) -> None:
         self._look = look
         self.output = output
         self.row_of = row_of
@@ -103,7 +103,7 @@ class WatchedPort(PortListener):
             self._weighed_until = self.sent
 
 
-class Look:
+class DataLook:
     """Begins at once. Use it on the run's event loop."""
 
     def __init__(self, core: Core, outputs: Sequence[tuple[Out[Any], RowMaker]], effort: Effort) -> None:
@@ -111,7 +111,7 @@ class Look:
         self._loop = asyncio.get_running_loop()
         self._random = Random(0)  # noqa: S311 - for a sample; seeded so that virtual time repeats itself
         self._budget = Budget(core.clock, effort.time_share, effort.burst_seconds)
-        self.new_sample = partial(Sample, effort.cells // max(1, len(outputs)), self._random)
+        self.new_sample = partial(RowSample, effort.cells // max(1, len(outputs)), self._random)
         self.ports = [WatchedPort(self, output, row_of) for output, row_of in outputs]
         self._began = self._span_began = self._position()
         self._next_step: asyncio.Handle | None = None

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.engine.questions.base import Question
-from streamweave_lab.engine.questions.data.look import Effort, Look, Seen
+from streamweave_lab.engine.questions.data.look import DataLook, Effort, Seen
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
@@ -35,7 +35,7 @@ ENDED = "The run has ended, and items are seen only while they pass."
 @dataclass
 class _Lease:
     question: LookingQuestion[Any]
-    look: Look
+    look: DataLook
     timer: asyncio.TimerHandle | None = None
 
 
@@ -76,10 +76,10 @@ class LookingQuestion(Question[A]):
         return _COUNTING_SECONDS + (0 if self.reader else self.seconds)
 
     @abstractmethod
-    def begin_look(self, run: Execution, effort: Effort) -> Look:
+    def begin_look(self, run: Execution, effort: Effort) -> DataLook:
         """Begin to look. Raises: ValueError to refuse."""
 
-    async def look(self, run: Execution) -> tuple[Look, Seen] | None:
+    async def look(self, run: Execution) -> tuple[DataLook, Seen] | None:
         """Return the look with what it has seen; None if the run had ended before. Raises: ValueError."""
         owner = self.reader or object()
         lease = run.looks.leases.get(owner)

@@ -22,7 +22,7 @@ _BY_CHANCE = 3
 """Added to both counts of differences, so that a few rare values do not look like streaks."""
 
 
-class Order:
+class OrderProbes:
     """The probes of one field. Those of several shards add up."""
 
     def __init__(self) -> None:

@@ -18,7 +18,7 @@ _FEWEST_CELLS = 20
 """A row counts as at least so many cells, so that narrow rows are not too many either."""
 
 
-class Sample:
+class RowSample:
     """The rows are in the order in which they came."""
 
     def __init__(self, most_cells: int, random: Random) -> None:

@@ -20,7 +20,7 @@ from typing import Any
 from streamweave_lab.engine.events.item_cells import LONGEST_CELL
 from streamweave_lab.engine.questions.data.flat_rows import DEEPEST, MOST_FIELDS, NUMBERS, Other, Path, text_of, type_of
 from streamweave_lab.engine.questions.data.look import seen_text
-from streamweave_lab.engine.questions.data.order import Order
+from streamweave_lab.engine.questions.data.order import OrderProbes
 from streamweave_lab.engine.questions.data.overflow import Counted, Moments, Overflow, numbers_in
 from streamweave_lab.engine.questions.data.sample import Weighted
 from streamweave_lab.grouping import grouped, totals
@@ -42,7 +42,7 @@ class _FieldTally:
     def __init__(self) -> None:
         self.counts = defaultdict[Any, float](float)
         self.types = defaultdict[str, float](float)
-        self.order = Order()
+        self.order = OrderProbes()
         self.overflow: Overflow | None = None
 
     def add(self, values: list[Any], weights: list[float]) -> None:
@@ -148,7 +148,7 @@ class _Ranked:
 
 
 @dataclass
-class Tally:
+class LookTally:
     """The counts of a look, or of the looks of several shards."""
 
     is_redacted: bool
@@ -185,7 +185,7 @@ class Tally:
             if len(each.counts) > min(_MOST_VALUES, _MOST_VALUES_IN_ALL // len(self._fields)):
                 each.spill()
 
-    def merge(self, other: Tally) -> None:
+    def merge(self, other: LookTally) -> None:
         """Add the counts of another shard."""
         self.passed += other.passed
         self.seconds = max(self.seconds, other.seconds)

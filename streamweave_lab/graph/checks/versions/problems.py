@@ -25,7 +25,7 @@ from streamweave_lab.graph.checks.versions.declared import KEEP_THE_NEWEST, Send
 from streamweave_lab.graph.checks.versions.ways import (
     BOUND,
     VALUE,
-    Way,
+    EdgeVersions,
     could_take_changes,
     key_fields,
     passes_on,
@@ -42,7 +42,7 @@ class _Problem(NamedTuple):
     """What goes wrong in the receiver of an edge."""
 
     edge: Edge
-    way: Way
+    way: EdgeVersions
     effect: str
     """The words that follow the receiver's name."""
     yields_to_table: bool = True
@@ -92,13 +92,13 @@ def _about_results(node: Node, versions: Versions, edges: Sequence[Edge]) -> Ite
     )
 
 
-def _ways(node: Node, versions: Versions, edges: Sequence[Edge]) -> list[tuple[Edge, Way]]:
+def _ways(node: Node, versions: Versions, edges: Sequence[Edge]) -> list[tuple[Edge, EdgeVersions]]:
     """Return the edges on which the versions that a node sends reach a node that does more than pass them on."""
     ways = [way for first in edges if first.source.node is node for way in ways_from(first, versions, edges)]
     return [(edge, way) for edge, way in ways if not passes_on(edge, versions)]
 
 
-def _result_problem(edge: Edge, way: Way, versions: Versions) -> _Problem | None:
+def _result_problem(edge: Edge, way: EdgeVersions, versions: Versions) -> _Problem | None:
     facts = facts_of(edge.target.node)
     if replaces_rows(edge):
         return _key_problem(edge, way, versions)
@@ -110,7 +110,7 @@ def _result_problem(edge: Edge, way: Way, versions: Versions) -> _Problem | None
     return None
 
 
-def _key_problem(edge: Edge, way: Way, versions: Versions) -> _Problem | None:
+def _key_problem(edge: Edge, way: EdgeVersions, versions: Versions) -> _Problem | None:
     """Return what goes wrong in a node that replaces rows by a key."""
     roles = way.roles_of(key_fields(edge))
     whole_key = {*(versions.key or ()), *([BOUND] if versions.of_windows else [])}
@@ -207,7 +207,7 @@ def _edges_with_deletions(node: Node, edges: Sequence[Edge]) -> Iterator[tuple[E
         reached += [each for each in new if each not in reached]
 
 
-def _deletion_problem(edge: Edge, way: Way, versions: Versions, declarer: Node) -> _Problem | None:
+def _deletion_problem(edge: Edge, way: EdgeVersions, versions: Versions, declarer: Node) -> _Problem | None:
     facts, key = facts_of(edge.target.node), key_fields(edge)
     missed = _Problem(edge, way, f"misses those that {way.dropper.name} leaves out") if way.dropper else None
     if facts.deletes is not None:

@@ -26,7 +26,7 @@ BOUND = "<start or end of the window>"
 _FAILURES = ("error", "late")
 
 
-class Way(NamedTuple):
+class EdgeVersions(NamedTuple):
     """What is known of the versions on one edge."""
 
     first: Edge
@@ -43,20 +43,20 @@ class Way(NamedTuple):
         return {None} if fields is None else set(map(dict(self.roles).get, fields))
 
 
-def ways_from(first: Edge, versions: Versions, edges: Sequence[Edge]) -> list[tuple[Edge, Way]]:
+def ways_from(first: Edge, versions: Versions, edges: Sequence[Edge]) -> list[tuple[Edge, EdgeVersions]]:
     """Return the edges that carry the versions which leave by `first`, except those to a node that takes events."""
     roles = dict.fromkeys(versions.values, VALUE) | {name: name for name in versions.key or ()}
     if versions.of_windows and not versions.merges:
         roles |= {"start": BOUND, "end": BOUND}
     if first.source.name in _FAILURES or takes_events(first.target.node):
         return []
-    way = Way(first, tuple(roles.items()))
+    way = EdgeVersions(first, tuple(roles.items()))
     later = edges_after(edges, first.target.node.name, (first, way), partial(_carried, versions))
     return [(first, way), *(state for _, state in later)]
 
 
-def _carried(versions: Versions, edge: Edge, before: tuple[Edge, Way]) -> Any:
-    """Return an edge with its Way, given the edge by which the versions have reached its sender; or STOP."""
+def _carried(versions: Versions, edge: Edge, before: tuple[Edge, EdgeVersions]) -> Any:
+    """Return an edge with its EdgeVersions, given the edge by which the versions have reached its sender; or STOP."""
     into, way = before
     if edge.source.name in _FAILURES or takes_events(edge.target.node) or not passes_on(into, versions):
         return STOP
@@ -70,7 +70,7 @@ def _carried(versions: Versions, edge: Edge, before: tuple[Edge, Way]) -> Any:
     # A Debounce leaves out only older versions. The rows that a FlatMap makes of a running result have other keys.
     drops = facts.drops and facts.lineage != "kept items" and (versions.of_windows or not facts.multiplies)
     dropper = way.dropper or (edge.source.node if drops and not reads_only_key else None)
-    return edge, Way(way.first, tuple(roles.items()), dropper, way.suits_changes and could_take_changes(into))
+    return edge, EdgeVersions(way.first, tuple(roles.items()), dropper, way.suits_changes and could_take_changes(into))
 
 
 def passes_on(edge: Edge, versions: Versions) -> bool:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from streamweave_lab.graph.drawing.layout.blocks import GAP, Block, Link, clamp, width_of
+from streamweave_lab.graph.drawing.layout.blocks import GAP, LayoutBlock, LayoutLink, clamp, width_of
 
 _ROUNDS = 16
 _SIDE_WEIGHT, _USUAL_WEIGHT, _PLAIN_WEIGHT, _LANES_WEIGHT = 2, 8, 32, 512
 
-_Chain = list[tuple[Block, int]]
+_Chain = list[tuple[LayoutBlock, int]]
 """A chain lists blocks that plain links join. Each has the x offset that keeps those links straight."""
 
 
@@ -19,7 +19,7 @@ class _Bounds(NamedTuple):
     right: int
 
 
-def align(rows: list[list[Block]], room: int) -> None:
+def align(rows: list[list[LayoutBlock]], room: int) -> None:
     """Give each block its x, and keep the order of each row."""
     width = max(room, *map(width_of, rows))
     bounds = _Bounds(-(width // 2), width - width // 2)
@@ -32,20 +32,20 @@ def align(rows: list[list[Block]], room: int) -> None:
         _straighten(chain, rows, bounds)
 
 
-def _is_between_lanes(link: Link) -> bool:
+def _is_between_lanes(link: LayoutLink) -> bool:
     return link.source.kind == link.target.kind == "lane"
 
 
-def _importance(link: Link) -> int:
+def _importance(link: LayoutLink) -> int:
     return 2 if _is_between_lanes(link) else int(not link.is_side)
 
 
-def _is_plain(link: Link) -> bool:
+def _is_plain(link: LayoutLink) -> bool:
     """Return whether a link is the only one at both its ends, or the most important. Such links run straight."""
     return all(other is link or _importance(other) < _importance(link) for other in link.source.outs + link.target.ins)
 
 
-def _weight_of(link: Link) -> int:
+def _weight_of(link: LayoutLink) -> int:
     if _is_between_lanes(link):
         return _LANES_WEIGHT
     if _is_plain(link):
@@ -53,9 +53,9 @@ def _weight_of(link: Link) -> int:
     return _SIDE_WEIGHT if link.is_side else _USUAL_WEIGHT
 
 
-def _settle(row: list[Block], weights: Mapping[Link, int], bounds: _Bounds) -> None:
+def _settle(row: list[LayoutBlock], weights: Mapping[LayoutLink, int], bounds: _Bounds) -> None:
     """Give the blocks the nearest places to those that their links want: an isotonic regression, by pooling."""
-    pools: list[tuple[int, int, list[tuple[Block, int]]]] = []
+    pools: list[tuple[int, int, list[tuple[LayoutBlock, int]]]] = []
     offset = 0
     for block in row:
         pull = weight = 0
@@ -76,7 +76,7 @@ def _settle(row: list[Block], weights: Mapping[Link, int], bounds: _Bounds) -> N
             block.x = x + its_offset
 
 
-def _chain_from(block: Block) -> _Chain:
+def _chain_from(block: LayoutBlock) -> _Chain:
     chain, shift = [(block, 0)], 0
     while link := next(filter(_is_plain, block.outs), None):
         block, shift = link.target, shift + link.out.x - link.into.x
@@ -84,7 +84,7 @@ def _chain_from(block: Block) -> _Chain:
     return chain
 
 
-def _straighten(chain: _Chain, rows: list[list[Block]], bounds: _Bounds) -> None:
+def _straighten(chain: _Chain, rows: list[list[LayoutBlock]], bounds: _Bounds) -> None:
     """Put a chain in line, in as few stretches as its neighbours allow."""
     stretches: list[tuple[_Bounds, _Chain]] = []
     for block, shift in chain:

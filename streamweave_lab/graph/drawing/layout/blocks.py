@@ -31,7 +31,7 @@ class Pin:
 
 
 @dataclass(eq=False)
-class Block:
+class LayoutBlock:
     """A place in a row. An entry or exit lets a link cross a frame, and a lane lets it pass a row."""
 
     kind: Literal["card", "frame", "entry", "exit", "lane"]
@@ -44,17 +44,17 @@ class Block:
     x: int = 0
     y: int = 0
     row: int = -1
-    ins: list[Link] = field(default_factory=list)
-    outs: list[Link] = field(default_factory=list)
+    ins: list[LayoutLink] = field(default_factory=list)
+    outs: list[LayoutLink] = field(default_factory=list)
 
 
 @dataclass(eq=False)
-class Link:
+class LayoutLink:
     """A line between two blocks, which adds itself to both. A side link carries errors or late items."""
 
-    source: Block
+    source: LayoutBlock
     out: Pin
-    target: Block
+    target: LayoutBlock
     into: Pin
     is_side: bool
 
@@ -73,7 +73,7 @@ class Link:
         return self.target.x + self.into.x
 
 
-def width_of(row: Iterable[Block]) -> int:
+def width_of(row: Iterable[LayoutBlock]) -> int:
     """Return the width of blocks that lie side by side."""
     return sum(block.width + GAP for block in row) - GAP
 

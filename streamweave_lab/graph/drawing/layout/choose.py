@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from streamweave_lab.graph.drawing.layout.place import Direction, Placed
 from streamweave_lab.graph.drawing.layout.sizes import COMPACT, NOTE_SIZE, ROOMY, SMALL, WIDE, Style
-from streamweave_lab.graph.drawing.sketch import Sketch
+from streamweave_lab.graph.drawing.sketch import DrawingSketch
 
 _CHOICES: tuple[tuple[Direction, Style, int], ...] = (
     ("right", ROOMY, 100),
@@ -21,7 +21,7 @@ _MOST_TO_COMPARE = 60
 """With more cards, only the usual choice for large graphs is tried."""
 
 
-def best_layout(sketch: Sketch, width: int) -> Placed:
+def best_layout(sketch: DrawingSketch, width: int) -> Placed:
     """Return the best layout whose names have at least 11 px at this width, or else the one that comes nearest."""
     if len(sketch.cards) > _MOST_TO_COMPARE:
         return Placed(sketch, "down", COMPACT, width)

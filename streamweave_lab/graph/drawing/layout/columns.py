@@ -7,7 +7,7 @@ from itertools import pairwise
 from math import isqrt
 from typing import NamedTuple
 
-from streamweave_lab.graph.drawing.layout.blocks import Block, Link, Point, clamp
+from streamweave_lab.graph.drawing.layout.blocks import LayoutBlock, LayoutLink, Point, clamp
 
 TURN = 10
 """The radius with which a link turns to the next column."""
@@ -20,7 +20,7 @@ _TIGHT, _GENTLE = 4, 12
 """A bend is as long as the root of so many times its width. A drawing that runs to the right has gentle ones."""
 
 
-class Room(NamedTuple):
+class DrawingSize(NamedTuple):
     """The size that a drawing should keep to."""
 
     width: int = UNLIMITED
@@ -31,7 +31,7 @@ class Room(NamedTuple):
 class _Band:
     """A row with its heights. Links bend only between the bottom of one band and the top of the next."""
 
-    blocks: list[Block]
+    blocks: list[LayoutBlock]
     top: int
     bottom: int
     has_two_bends: bool
@@ -43,7 +43,7 @@ class _Band:
 class Stack:
     """Rows whose blocks have their last places, from 0."""
 
-    def __init__(self, rows: list[list[Block]], room: Room) -> None:
+    def __init__(self, rows: list[list[LayoutBlock]], room: DrawingSize) -> None:
         self._bands = _bands_of(rows, _GENTLE if room.width == UNLIMITED else _TIGHT)
         columns = _wrapped(self._bands, room)
         lead = max(first.blocks[0].y - first.top + (TURN if i else 0) for i, (first, *_) in enumerate(columns))
@@ -60,7 +60,7 @@ class Stack:
             last.gutter = 0 if column is columns[-1] else self.width + _GUTTER // 2
             self.height = max(self.height, last.bottom + (TURN if last.gutter else 0))
 
-    def way_of(self, hop: Link) -> list[Point]:
+    def way_of(self, hop: LayoutLink) -> list[Point]:
         """Return the points through which a hop runs."""
         above, below = self._bands[hop.source.row], self._bands[hop.target.row]
         leaving = [(hop.start, hop.source.y + hop.source.height), (hop.start, above.bottom)]
@@ -70,7 +70,7 @@ class Stack:
         return [*leaving, *around, (hop.end, below.top), (hop.end, hop.target.y)]
 
 
-def _bands_of(rows: list[list[Block]], ease: int) -> list[_Band]:
+def _bands_of(rows: list[list[LayoutBlock]], ease: int) -> list[_Band]:
     bands, bottom = [], 0
     for row in rows:
         hops = [hop for block in row for hop in block.ins]
@@ -95,7 +95,7 @@ def _height(*columns: list[_Band]) -> int:
     return max(column[-1].bottom - column[0].top for column in columns)
 
 
-def _wrapped(bands: list[_Band], room: Room) -> list[list[_Band]]:
+def _wrapped(bands: list[_Band], room: DrawingSize) -> list[list[_Band]]:
     """Return the fewest columns that keep to a limited height; without one, add columns that save a quarter."""
     if room.width == UNLIMITED:
         tried = (_cut(bands, count) for count in (1, 2, 3))

@@ -5,13 +5,13 @@ from __future__ import annotations
 from bisect import bisect_right
 from math import inf
 
-from streamweave_lab.graph.drawing.layout.blocks import GAP, Block, Pin, clamp, width_of
+from streamweave_lab.graph.drawing.layout.blocks import GAP, LayoutBlock, Pin, clamp, width_of
 from streamweave_lab.grouping import grouped
 
 _SWEEPS = 8
 
 
-def untangle(rows: list[list[Block]]) -> None:
+def untangle(rows: list[list[LayoutBlock]]) -> None:
     """Order the rows, put the blocks of each side by side around 0, and give the pins their places."""
     cards = [block for row in rows for block in row if block.kind == "card"]
     for card in cards:
@@ -30,7 +30,7 @@ def untangle(rows: list[list[Block]]) -> None:
         _spread_pins(card.width, [(link.out, link.end, link.is_side) for link in card.outs])
 
 
-def _best_orders(rows: list[list[Block]]) -> list[list[Block]]:
+def _best_orders(rows: list[list[LayoutBlock]]) -> list[list[LayoutBlock]]:
     best, fewest = rows, inf
     for sweep in range(_SWEEPS):
         far, in_order = (_ends, rows[::-1]) if sweep % 2 else (_starts, rows)
@@ -47,11 +47,11 @@ def _best_orders(rows: list[list[Block]]) -> list[list[Block]]:
     return best
 
 
-def _starts(block: Block) -> list[int]:
+def _starts(block: LayoutBlock) -> list[int]:
     return [link.start for link in block.ins]
 
 
-def _ends(block: Block) -> list[int]:
+def _ends(block: LayoutBlock) -> list[int]:
     return [link.end for link in block.outs]
 
 
@@ -59,19 +59,19 @@ def _mean(numbers: list[int]) -> float:
     return sum(numbers) / len(numbers)
 
 
-def _pack(row: list[Block]) -> None:
+def _pack(row: list[LayoutBlock]) -> None:
     x = -(width_of(row) // 2)
     for block in row:
         block.x = x
         x += block.width + GAP
 
 
-def _crossings(left: Block, right: Block) -> int:
+def _crossings(left: LayoutBlock, right: LayoutBlock) -> int:
     """Count the pairs in which the link of the left block leads further right than that of the right block."""
     return sum(one > other for far in (_starts, _ends) for one in far(left) for other in far(right))
 
 
-def _crossings_below(row: list[Block]) -> int:
+def _crossings_below(row: list[LayoutBlock]) -> int:
     count = 0
     on_the_left: list[int] = []
     for ends in map(_ends, row):
@@ -80,7 +80,7 @@ def _crossings_below(row: list[Block]) -> int:
     return count
 
 
-def _swap_neighbours(row: list[Block]) -> None:
+def _swap_neighbours(row: list[LayoutBlock]) -> None:
     for i in range(1, len(row)):
         left, right = row[i - 1 : i + 1]
         if _crossings(right, left) < _crossings(left, right):

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from streamweave_lab.graph.drawing.layout.align import align
-from streamweave_lab.graph.drawing.layout.blocks import GAP, Block, Box, Link, Pin, Point, clamp
-from streamweave_lab.graph.drawing.layout.columns import TURN, UNLIMITED, Room, Stack
+from streamweave_lab.graph.drawing.layout.blocks import GAP, Box, LayoutBlock, LayoutLink, Pin, Point, clamp
+from streamweave_lab.graph.drawing.layout.columns import TURN, UNLIMITED, DrawingSize, Stack
 from streamweave_lab.graph.drawing.layout.order import untangle
 from streamweave_lab.graph.drawing.layout.rows import fill_rows
 from streamweave_lab.graph.drawing.layout.sizes import (
@@ -21,7 +21,7 @@ from streamweave_lab.graph.drawing.layout.sizes import (
     text_width,
     words_of,
 )
-from streamweave_lab.graph.drawing.sketch import SIDE_PORTS, Card, Frame, Sketch, Wire
+from streamweave_lab.graph.drawing.sketch import SIDE_PORTS, Card, DrawingSketch, PartOutline, Wire
 from streamweave_lab.grouping import grouped
 
 Direction = Literal["right", "down"]
@@ -46,9 +46,9 @@ _MOST_OUTLETS = 6
 class _Piece:
     """A block with what is inside it, in its own coordinates, and the pins of the wires that enter or leave it."""
 
-    block: Block
+    block: LayoutBlock
     pins: dict[Wire, Pin]
-    boxes: dict[Card | Frame, Box] = field(default_factory=dict)
+    boxes: dict[Card | PartOutline, Box] = field(default_factory=dict)
     ways: dict[Wire, list[Point]] = field(default_factory=dict)
 
     def move(self, right: int, down: int) -> None:
@@ -59,7 +59,7 @@ class _Piece:
 class Placed:
     """A sketch that is laid out within `width` if it can be. For one that runs to the right, x and y change places."""
 
-    def __init__(self, sketch: Sketch, direction: Direction, style: Style, width: int) -> None:
+    def __init__(self, sketch: DrawingSketch, direction: Direction, style: Style, width: int) -> None:
         self.is_down, self.style = direction == "down", style
         self.names: dict[Card, list[str]] = {}
         """The lines of each name."""
@@ -71,8 +71,8 @@ class Placed:
         # Cards become smaller before a drawing that runs to the right goes on in a second line.
         may_wrap = style != ROOMY and width >= _NARROW
         length = width * style.font // NOTE_SIZE - 2 * _MARGIN - 2 * TURN if may_wrap else UNLIMITED
-        room = Room(width=width - 2 * _MARGIN) if self.is_down else Room(height=length)
-        whole = self._level(sketch.cards, 0, room) if sketch.cards else _Piece(Block("frame"), {})
+        room = DrawingSize(width=width - 2 * _MARGIN) if self.is_down else DrawingSize(height=length)
+        whole = self._level(sketch.cards, 0, room) if sketch.cards else _Piece(LayoutBlock("frame"), {})
         whole.move(_MARGIN, _MARGIN)
         turned = self.turned
         self.width, self.height = turned(whole.block.width + 2 * _MARGIN, whole.block.height + 2 * _MARGIN)
@@ -83,11 +83,11 @@ class Placed:
         """Convert between a point of this drawing and that of one which runs down."""
         return (x, y) if self.is_down else (y, x)
 
-    def _level(self, cards: list[Card], depth: int, room: Room) -> _Piece:
+    def _level(self, cards: list[Card], depth: int, room: DrawingSize) -> _Piece:
         """Lay out cards that share their first `depth` frames."""
-        inner = Room(width=room.width - _BESIDE_FRAME) if self.is_down else Room()
+        inner = DrawingSize(width=room.width - _BESIDE_FRAME) if self.is_down else DrawingSize()
         piece_of: dict[Card, _Piece] = {}
-        members: dict[Card | Frame, list[Card]] = grouped(
+        members: dict[Card | PartOutline, list[Card]] = grouped(
             (card.frames[depth] if card.frames[depth:] else card, card) for card in cards
         )
         for what, inside in members.items():
@@ -107,7 +107,9 @@ class Placed:
         stack = Stack(rows, room)
 
         pins = {gate: Pin(x=gate.x) for gate in gates.values()}
-        whole = _Piece(Block("frame", stack.width, stack.height), {wire: pins[gate] for wire, gate in gates.items()})
+        whole = _Piece(
+            LayoutBlock("frame", stack.width, stack.height), {wire: pins[gate] for wire, gate in gates.items()}
+        )
         for piece in pieces:
             piece.move(piece.block.x, piece.block.y)
             whole.boxes |= piece.boxes
@@ -119,25 +121,25 @@ class Placed:
             whole.ways[wire] = [*first, *(point for hop in its_hops for point in stack.way_of(hop)), *last]
         return whole
 
-    def _links(self, piece_of: dict[Card, _Piece]) -> tuple[dict[Wire, Link], dict[Wire, Block]]:
+    def _links(self, piece_of: dict[Card, _Piece]) -> tuple[dict[Wire, LayoutLink], dict[Wire, LayoutBlock]]:
         """Link the pieces. Also return the entry or exit of each wire whose other end is in none of them."""
-        by_pin: dict[Pin, tuple[Block, Pin]] = {}
-        gates: dict[Wire, Block] = {}
+        by_pin: dict[Pin, tuple[LayoutBlock, Pin]] = {}
+        gates: dict[Wire, LayoutBlock] = {}
 
-        def end(wire: Wire, near: Card, far: Card, kind: Literal["entry", "exit"]) -> tuple[Block, Pin]:
+        def end(wire: Wire, near: Card, far: Card, kind: Literal["entry", "exit"]) -> tuple[LayoutBlock, Pin]:
             if near in piece_of:
                 return piece_of[near].block, piece_of[near].pins[wire]
-            gates[wire], pin = by_pin.setdefault(piece_of[far].pins[wire], (Block(kind), Pin()))
+            gates[wire], pin = by_pin.setdefault(piece_of[far].pins[wire], (LayoutBlock(kind), Pin()))
             return gates[wire], pin
 
         links = {}
         for wire in self._wires:
             if piece_of.get(wire.source) is not piece_of.get(wire.target):
                 start = end(wire, wire.source, wire.target, "entry")
-                links[wire] = Link(*start, *end(wire, wire.target, wire.source, "exit"), wire.out in SIDE_PORTS)
+                links[wire] = LayoutLink(*start, *end(wire, wire.target, wire.source, "exit"), wire.out in SIDE_PORTS)
         return links, gates
 
-    def _framed(self, frame: Frame, piece: _Piece) -> _Piece:
+    def _framed(self, frame: PartOutline, piece: _Piece) -> _Piece:
         """Put a frame around a piece. Its title is in the upper left corner, clear of the wires that enter."""
         title = text_width(shortened(frame.name), bold=True) + 28
         entries = [pin.x for wire, pin in piece.pins.items() if wire.target in piece.boxes]
@@ -150,7 +152,7 @@ class Placed:
         piece.move(left, top)
         for pin in set(piece.pins.values()):
             pin.x += left
-        block = Block("frame", width, height, neck=_FRAME_PADDING)
+        block = LayoutBlock("frame", width, height, neck=_FRAME_PADDING)
         return _Piece(block, piece.pins, {frame: Box(0, 0, width, height), **piece.boxes}, piece.ways)
 
     def _card(self, card: Card) -> _Piece:
@@ -169,7 +171,7 @@ class Placed:
         height = LINE * (len(self.names[card]) + self.style.notes) + 2 * (padding - 3) + TAG_HEIGHT * len(card.tags)
         size = (width, height) if self.is_down else (max(height, across), width)
         neck = max(map(self._neck, inlets), default=0)
-        block = Block("card", *size, neck, is_tagged=any(wire.is_tag for wire in card.ins))
+        block = LayoutBlock("card", *size, neck, is_tagged=any(wire.is_tag for wire in card.ins))
         return _Piece(block, inlets | {wire: outlets[wire.out] for wire in leaving}, {card: Box(0, 0, *size)})
 
     def _neck(self, wire: Wire) -> int:

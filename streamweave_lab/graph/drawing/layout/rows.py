@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import cache
 from itertools import pairwise, takewhile
 
-from streamweave_lab.graph.drawing.layout.blocks import GAP, Block, Link, Pin, width_of
+from streamweave_lab.graph.drawing.layout.blocks import GAP, LayoutBlock, LayoutLink, Pin, width_of
 
-Trunk = Block | Pin
+Trunk = LayoutBlock | Pin
 """Links with the same trunk share their lanes."""
 
 _MOST_TRUNKS = 40
@@ -17,44 +17,46 @@ _MOST_THAT_MEET = 3
 """More links than these join a trunk one after the other, and need not arrive together."""
 
 
-def fill_rows(blocks: list[Block], links: list[Link], room: int) -> tuple[list[list[Block]], list[list[Link]]]:
+def fill_rows(
+    blocks: list[LayoutBlock], links: list[LayoutLink], room: int
+) -> tuple[list[list[LayoutBlock]], list[list[LayoutLink]]]:
     """Return the rows, and each link as hops from row to row. The blocks then have these hops in place of the links."""
     trunks = {link: _trunk_of(link) for link in links}
     rows = _schedule(blocks, trunks, room)
     for block in blocks:
         block.ins, block.outs = [], []
-    hops: dict[tuple[Pin, Pin], Link] = {}
+    hops: dict[tuple[Pin, Pin], LayoutLink] = {}
 
     @cache
-    def lane(row: int, _: Trunk) -> tuple[Block, Pin]:
-        rows[row].append(Block("lane", row=row))
+    def lane(row: int, _: Trunk) -> tuple[LayoutBlock, Pin]:
+        rows[row].append(LayoutBlock("lane", row=row))
         return rows[row][-1], Pin()
 
-    def hops_of(link: Link) -> Iterable[Link]:
+    def hops_of(link: LayoutLink) -> Iterable[LayoutLink]:
         lanes = [lane(row, trunks[link]) for row in range(link.source.row + 1, link.target.row)]
         for (source, out), (target, into) in pairwise([(link.source, link.out), *lanes, (link.target, link.into)]):
             if (out, into) not in hops:
-                hops[out, into] = Link(source, out, target, into, link.is_side)
+                hops[out, into] = LayoutLink(source, out, target, into, link.is_side)
             yield hops[out, into]
 
     return rows, [list(hops_of(link)) for link in links]
 
 
-def _trunk_of(link: Link) -> Trunk:
+def _trunk_of(link: LayoutLink) -> Trunk:
     """Return a trunk that only splits or only merges, so that it suggests no edge that the graph lacks."""
     if sum(other.into is link.into for other in link.target.ins) > len(link.source.outs):
         return link.into
     return link.out if link.is_side or link.source.kind == "frame" else link.source
 
 
-def _schedule(blocks: list[Block], trunks: Mapping[Link, Trunk], room: int) -> list[list[Block]]:
+def _schedule(blocks: list[LayoutBlock], trunks: Mapping[LayoutLink, Trunk], room: int) -> list[list[LayoutBlock]]:
     order = _depth_first(blocks, lambda _: 0)
     below = _longest_ways(reversed(order), lambda block: (link.target for link in block.outs))
     first_row = _first_rows(order, below)
-    rows: list[list[Block]] = []
-    open_links: list[Link] = []
+    rows: list[list[LayoutBlock]] = []
+    open_links: list[LayoutLink] = []
 
-    def add(row: list[Block]) -> None:
+    def add(row: list[LayoutBlock]) -> None:
         for block in row:
             block.row = len(rows)
             open_links.extend(block.outs)
@@ -62,7 +64,7 @@ def _schedule(blocks: list[Block], trunks: Mapping[Link, Trunk], room: int) -> l
         if row:
             rows.append(sorted(row, key=blocks.index))
 
-    def fits(row: list[Block]) -> bool:
+    def fits(row: list[LayoutBlock]) -> bool:
         passing = {trunks[link] for link in open_links if link.target not in row}
         return width_of(row) + GAP * len(passing) <= room
 
@@ -82,9 +84,9 @@ def _schedule(blocks: list[Block], trunks: Mapping[Link, Trunk], room: int) -> l
     return rows
 
 
-def _depth_first(blocks: list[Block], rank: Callable[[Block], int]) -> list[Block]:
+def _depth_first(blocks: list[LayoutBlock], rank: Callable[[LayoutBlock], int]) -> list[LayoutBlock]:
     """Return a topological order that follows each branch as far as it can, the one with the least `rank` first."""
-    done: dict[Block, None] = {}
+    done: dict[LayoutBlock, None] = {}
     stack = sorted((block for block in blocks if not block.ins), key=lambda block: block.is_tagged)[::-1]
     while stack:
         block = stack.pop()
@@ -94,25 +96,27 @@ def _depth_first(blocks: list[Block], rank: Callable[[Block], int]) -> list[Bloc
     return list(done)
 
 
-def _longest_ways(order: Iterable[Block], before: Callable[[Block], Iterable[Block]]) -> dict[Block, int]:
-    lengths: dict[Block, int] = {}
+def _longest_ways(
+    order: Iterable[LayoutBlock], before: Callable[[LayoutBlock], Iterable[LayoutBlock]]
+) -> dict[LayoutBlock, int]:
+    lengths: dict[LayoutBlock, int] = {}
     for block in order:
         lengths[block] = max((lengths[other] + 1 for other in before(block)), default=0)
     return lengths
 
 
-def _first_rows(order: list[Block], below: Mapping[Block, int]) -> dict[Block, int]:
+def _first_rows(order: list[LayoutBlock], below: Mapping[LayoutBlock, int]) -> dict[LayoutBlock, int]:
     """Return the first row that each block may take.
 
     A source moves down towards the node where it joins another. A shared branch for errors moves to the bottom.
     """
     above = _longest_ways(order, lambda block: (link.source for link in block.ins))
     last = max(above.values())
-    only_source: dict[Block, Block | None] = {}
+    only_source: dict[LayoutBlock, LayoutBlock | None] = {}
     for block in order:
         sources = {only_source[link.source] for link in block.ins} or {block}
         only_source[block] = sources.pop() if len(sources) == 1 else None
-    latest: dict[Block, int] = {}
+    latest: dict[LayoutBlock, int] = {}
     for block in reversed(order):
         if len(block.ins) > _MOST_THAT_MEET:
             continue

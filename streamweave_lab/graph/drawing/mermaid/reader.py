@@ -23,7 +23,7 @@ from unicodedata import combining, normalize
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.drawing.mermaid.comments import Comments
 from streamweave_lab.graph.drawing.mermaid.export import COMMENT, MermaidNotes, ports_of, unquoted
-from streamweave_lab.graph.drawing.mermaid.syntax import Link, flowchart_in, read_statement, statements
+from streamweave_lab.graph.drawing.mermaid.syntax import MermaidArrow, flowchart_in, read_statement, statements
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape, Role, split_port
 
 _HEADER = re.compile(r"(?:flowchart(?:-elk)?|graph)(?:\s+(?:LR|RL|TD|TB|BT|[<>^v]))?")
@@ -73,7 +73,7 @@ def read_mermaid(text: str, name: str = "imported") -> Flowchart:
     return _Interpreter(parsed).flowchart(graph_name=parsed.comments.graph or title or name)
 
 
-class _Port(NamedTuple):
+class _BoxPort(NamedTuple):
     """The port that a box stands for."""
 
     direction: str
@@ -95,12 +95,12 @@ class _Subgraph:
         around = self.outer.part() if self.outer else ()
         return around if self.is_node() else (*around, _as_name(self.title) or _as_name(self.id) or "part")
 
-    def port_of(self, box_id: str) -> _Port | None:
+    def port_of(self, box_id: str) -> _BoxPort | None:
         """Return the port that the id of a box names, as `a_in_left` does in the subgraph `a`; None if it is none."""
         if not box_id.startswith(self.id):
             return None
         match = _PORT_BOX.fullmatch(box_id.removeprefix(self.id))
-        return _Port(direction=match[1], name=match[2]) if match else None
+        return _BoxPort(direction=match[1], name=match[2]) if match else None
 
     def is_node(self) -> bool:
         """Return whether this is one node and not a frame: it has a core box, and all its other boxes are ports."""
@@ -123,7 +123,7 @@ class _Statements:
         self.label_by_box: dict[str, str | None] = {}
         """All boxes by id, in the order of their first appearance. A box without a label has None."""
         self.line_by_box: dict[str, int] = {}
-        self.links: list[tuple[Link, int]] = []
+        self.links: list[tuple[MermaidArrow, int]] = []
         """Each link with the number of its line."""
         self.subgraphs: list[_Subgraph] = []
         self.subgraph_by_box: dict[str, _Subgraph] = {}
@@ -160,7 +160,7 @@ class _Statements:
 
     def _read_boxes_and_links(self, statement: str, line: int) -> None:
         for part in read_statement(statement):
-            if isinstance(part, Link):
+            if isinstance(part, MermaidArrow):
                 self.links.append((part, line))
                 self._link_ids.add(part.id)
             elif part.id not in self._link_ids:  # otherwise it only looks like a box, and styles the link of that id
@@ -187,7 +187,7 @@ class _Interpreter:
         node_subgraphs = [subgraph for subgraph in parsed.subgraphs if subgraph.is_node()]
         self._node_id_by_box = {box_id: subgraph.id for subgraph in node_subgraphs for box_id in subgraph.box_ids}
         """Only for the nodes that are drawn as subgraphs. The id of such a subgraph maps to itself, too."""
-        self._port_by_box: dict[str, _Port] = {}
+        self._port_by_box: dict[str, _BoxPort] = {}
         for subgraph in node_subgraphs:
             self._node_id_by_box[subgraph.id] = subgraph.id
             self._line_by_id.setdefault(subgraph.id, min(self._line_by_id[box_id] for box_id in subgraph.box_ids))
@@ -223,9 +223,9 @@ class _Interpreter:
             if port := subgraph.port_of(box_id):
                 # A label can hold any name of a port, which an id cannot. So the label counts, if there is one.
                 label = self._parsed.label_by_box[box_id]
-                self._port_by_box[box_id] = port if label is None else _Port(port.direction, unquoted(label))
+                self._port_by_box[box_id] = port if label is None else _BoxPort(port.direction, unquoted(label))
 
-    def _is_edge(self, link: Link, line: int) -> bool:
+    def _is_edge(self, link: MermaidArrow, line: int) -> bool:
         """Return whether a link stands for an edge between nodes. Raises: GraphError if it touches a frame."""
         source, target = self._node_id(link.source), self._node_id(link.target)
         if link.source in self._node_id_by_box and source == target:
@@ -236,7 +236,7 @@ class _Interpreter:
             )
         return not self._is_binding(source) and not self._is_binding(target)  # a comment already says where it is bound
 
-    def _make_edge(self, link: Link, line: int) -> EdgeShape:
+    def _make_edge(self, link: MermaidArrow, line: int) -> EdgeShape:
         """Return the edge of a link. Its ports come from the boxes of ports, or else from the label."""
         ports = ("out", "in") if link.label is None else ports_of(link.label)  # None if the label has no "->"
         labelled_out, labelled_in = ports or (unquoted(link.label or ""), "in")

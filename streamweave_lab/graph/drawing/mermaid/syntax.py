@@ -1,8 +1,8 @@
 """The syntax of Mermaid flowcharts: divide a text into statements, and a statement into boxes and links.
 
-The statement `a[Orders] -->|late| b` gives `Named("a", "Orders")`, `Named("b", None)` and `Link("a", "b", "late")`. The
-caller decides what these mean for a graph. Text that is removed is replaced by its line ends, so that errors can name
-the right line.
+The statement `a[Orders] -->|late| b` gives `Named("a", "Orders")`, `Named("b", None)` and
+`MermaidArrow("a", "b", "late")`. The caller decides what these mean for a graph. Text that is removed is replaced by
+its line ends, so that errors can name the right line.
 
 The patterns use possessive repeats (`*+`, `++`) and atomic groups (`(?>…)`), so that bad input cannot make them
 backtrack for long.
@@ -113,7 +113,7 @@ class Named:
 
 
 @dataclass(frozen=True)
-class Link:
+class MermaidArrow:
     """An arrow from one node to another, with its label if it has one."""
 
     source: str
@@ -123,7 +123,7 @@ class Link:
     """The name by which later statements can style it."""
 
 
-def read_statement(text: str) -> Iterator[Named | Link]:
+def read_statement(text: str) -> Iterator[Named | MermaidArrow]:
     """Yield the nodes and links of a statement in order. Raises: GraphError for the part that cannot be read."""
     sources, position = yield from _read_boxes(text, 0)
     while position < len(text):
@@ -136,7 +136,7 @@ def read_statement(text: str) -> Iterator[Named | Link]:
         label, position = _read_arrow(text, position)
         targets, position = yield from _read_boxes(text, position)
         for source, target in product(sources, targets):
-            yield Link(source, target, label, link_id)
+            yield MermaidArrow(source, target, label, link_id)
         sources = targets
 
 

@@ -29,7 +29,7 @@ _PATIENCE = 4
 """Once a batch has needed rows, later ones may too. So columns must then promise so many times the cost of moving."""
 
 
-class Entry(NamedTuple):
+class HeldItem(NamedTuple):
     """An item that a join holds, on its way between rows and columns."""
 
     port: str
@@ -68,11 +68,11 @@ class BufferingJoin(JoiningNode, TakesColumns):
     def _new_held_columns(self, flat: FlatRows) -> HeldColumns[Any]:
         raise NotImplementedError  # each join defines it
 
-    def _entries(self) -> Iterator[Entry]:
+    def _entries(self) -> Iterator[HeldItem]:
         """Yield what the containers for rows have."""
         raise NotImplementedError  # each join defines it
 
-    def _keep_entries(self, entries: list[Entry]) -> None:
+    def _keep_entries(self, entries: list[HeldItem]) -> None:
         """Add entries to those containers. They come in the order of their arrival."""
         raise NotImplementedError  # each join defines it
 

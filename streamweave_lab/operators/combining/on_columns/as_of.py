@@ -23,7 +23,7 @@ from streamweave_lab.operators.combining.enrich import Enrich
 from streamweave_lab.operators.combining.holding import PAUSE
 from streamweave_lab.operators.combining.on_columns.held import HeldColumns
 from streamweave_lab.operators.combining.on_columns.ranges import KEY, KeyIndex, ranges_in
-from streamweave_lab.operators.combining.waiting_columns import Run, taken_together
+from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays, taken_together
 from streamweave_lab.operators.values.exact_time_arrays import all_plus
 
 _NO_ROW: tuple[float, Any] = (-inf, {})
@@ -52,7 +52,7 @@ class AsOfColumns(HeldColumns[Enrich[Any, Any, Any]]):
                 yield from self.sending("out", results, items.seconds)
                 self.node.holds -= len(items)
 
-    def _results(self, items: Run, rows: Run | None) -> dict[str, Columns]:
+    def _results(self, items: RowsWithArrays, rows: RowsWithArrays | None) -> dict[str, Columns]:
         """Return the items and the row of each, and note that their keys were looked up."""
         node = self.node
         index = KeyIndex.of(items)
@@ -85,7 +85,7 @@ class AsOfColumns(HeldColumns[Enrich[Any, Any, Any]]):
             candidates = Columns(GatheredBlock([candidates, rows.columns]))
         return {"in": items.columns, "table": candidates.at(chosen)}
 
-    def _making_current(self, rows: Run) -> Iterator[None]:
+    def _making_current(self, rows: RowsWithArrays) -> Iterator[None]:
         index = KeyIndex.of(rows)
         starts, ends = index.spans_of_keys()
         lasts = index.places.take(ends - 1).take(index.places.take(starts).argsort())  # keys keep their order

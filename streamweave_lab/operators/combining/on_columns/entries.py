@@ -9,9 +9,9 @@ from typing import Any
 import numpy as np
 
 from streamweave_lab.columns.vector import Array
-from streamweave_lab.operators.combining.matching.buffering import Entry
+from streamweave_lab.operators.combining.matching.buffering import HeldItem
 from streamweave_lab.operators.combining.on_columns.ranges import CODE, KEY, NUMBER
-from streamweave_lab.operators.combining.waiting_columns import Run
+from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays
 from streamweave_lab.operators.contents.facts import MOST_ITEMS, Held, Items, Parts
 from streamweave_lab.operators.contents.joins import describe_in_window, describe_timed
 from streamweave_lab.operators.contents.slices import Pairs
@@ -24,7 +24,7 @@ _COMPARED_AT_ONCE = 32_768
 class Entries:
     """Some runs, each with its input. Any thread may read them."""
 
-    def __init__(self, runs: Sequence[tuple[str, Run]]) -> None:
+    def __init__(self, runs: Sequence[tuple[str, RowsWithArrays]]) -> None:
         self.runs = runs
 
     def __len__(self) -> int:
@@ -38,21 +38,21 @@ class Entries:
     def _by_arrival(self) -> Array:
         return self.joined(NUMBER).argsort()
 
-    def chunks(self, *, backwards: bool = False) -> Iterator[list[Entry]]:
+    def chunks(self, *, backwards: bool = False) -> Iterator[list[HeldItem]]:
         """Yield the entries in the order of their arrival, some at a time."""
         order = self._by_arrival[::-1] if backwards else self._by_arrival
         for start in range(0, len(order), _MADE_AT_ONCE):
             yield self.at(order[start : start + _MADE_AT_ONCE])
 
-    def at(self, indexes: Array) -> list[Entry]:
+    def at(self, indexes: Array) -> list[HeldItem]:
         """Return the entries with these indexes, which count through all runs."""
         starts = np.cumsum([0, *(len(run) for _, run in self.runs)])
         run_of_entry = starts.searchsorted(indexes, "right") - 1
-        made: dict[int, Iterator[Entry]] = {}
+        made: dict[int, Iterator[HeldItem]] = {}
         for number in np.unique(run_of_entry).tolist():
             port, run = self.runs[number]
             rows = run.at(indexes[run_of_entry == number] - starts[number]).entries()
-            made[number] = iter([Entry(port, at, n, key, item, matched) for at, n, _, key, matched, item in rows])
+            made[number] = iter([HeldItem(port, at, n, key, item, matched) for at, n, _, key, matched, item in rows])
         return [next(made[number]) for number in run_of_entry.tolist()]
 
     def of_key(self, key: Any) -> Generator[None, None, Entries]:
@@ -80,7 +80,7 @@ class _ColumnsView(StateView):
         super().__init__({})
         self._entries = entries
 
-    def _stored(self, entry: Entry) -> Any:
+    def _stored(self, entry: HeldItem) -> Any:
         raise NotImplementedError  # each view defines it
 
     def is_empty(self) -> bool:
@@ -104,12 +104,12 @@ class _ColumnsView(StateView):
 class SideOfColumns(_ColumnsView):
     """The rows that an IntervalJoin keeps of one side."""
 
-    def __init__(self, port: str, runs: Sequence[Run]) -> None:
+    def __init__(self, port: str, runs: Sequence[RowsWithArrays]) -> None:
         super().__init__(Entries([(port, run) for run in runs]))
         self._port = port
         self.describe = lambda row: describe_timed(port, row)
 
-    def _stored(self, entry: Entry) -> Any:
+    def _stored(self, entry: HeldItem) -> Any:
         return entry.time, entry.key, entry.item
 
     def least_keys(self) -> int:
@@ -130,7 +130,7 @@ class WindowOfColumns(_ColumnsView):
         self._bounds = bounds
         self.describe = lambda entry: describe_in_window(bounds, entry)
 
-    def _stored(self, entry: Entry) -> Any:
+    def _stored(self, entry: HeldItem) -> Any:
         return entry.port == "left", entry.key, entry.item
 
     def look_up(self, key: Any) -> Iterator[Held | None]:

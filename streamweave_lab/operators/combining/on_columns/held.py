@@ -21,12 +21,12 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.combining.holding import PAUSE
-from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, Entry
+from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, HeldItem
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows
 from streamweave_lab.operators.combining.on_columns.entries import Entries
 from streamweave_lab.operators.combining.on_columns.key_codes import KeyCodes, Keys
 from streamweave_lab.operators.combining.on_columns.ranges import CODE, KEY, MATCHED, NUMBER
-from streamweave_lab.operators.combining.waiting_columns import Run, WaitingColumns
+from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays, WaitingColumns
 from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.contents.state_views import StateView
 
@@ -46,7 +46,7 @@ class HeldColumns(Generic[N]):
 
     # What each join defines
 
-    def arrived(self, port: str, run: Run) -> None:
+    def arrived(self, port: str, run: RowsWithArrays) -> None:
         """Act on rows that are on time, before they are kept."""
 
     def advancing(self, reached: float) -> Iterator[None]:
@@ -88,7 +88,7 @@ class HeldColumns(Generic[N]):
         """Deal with the rows of a batch that are before the time that the node has reached."""
         self.node._outbox_for("late").late(columns, times)
 
-    def adopting(self, entries: Iterator[Entry]) -> Iterator[None]:
+    def adopting(self, entries: Iterator[HeldItem]) -> Iterator[None]:
         """Keep what the node has held as rows, and yield for pauses meanwhile. Raises: NeedsRows."""
         for chunk in chunks_of(entries, _ENTRIES_AT_ONCE):
             for port, side in self.sides.items():
@@ -111,7 +111,7 @@ class HeldColumns(Generic[N]):
             return items, self._codes.of_columns(port, key, items)
         return listed(items), self._codes.of_rows(port, items)
 
-    def _run_of(self, port: str, columns: Columns, seconds: Array, keys: Keys) -> Run:
+    def _run_of(self, port: str, columns: Columns, seconds: Array, keys: Keys) -> RowsWithArrays:
         """Return a run in the order of arrival, whose numbers the caller fills in. Raises: NeedsRows."""
         if not columns.block.has_dicts:
             raise NeedsRows("its items are objects of a class")
@@ -120,7 +120,7 @@ class HeldColumns(Generic[N]):
         if any(run.seconds.dtype != seconds.dtype for run in self.sides[port].runs[:1]):
             raise NeedsRows(f"the items on {port} have different kinds of event times")
         numbers, matched = np.empty(len(columns), int), np.zeros(len(columns), bool)
-        return Run(columns, [seconds, numbers, *keys, matched])
+        return RowsWithArrays(columns, [seconds, numbers, *keys, matched])
 
     def _forget_codes(self) -> None:
         if self._codes.has_many_spare(self.node.holds):

@@ -22,7 +22,7 @@ from streamweave_lab.operators.combining.on_columns.ranges import (
     pairs_of,
     ranges_in,
 )
-from streamweave_lab.operators.combining.waiting_columns import Run
+from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays
 from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.values.exact_time_arrays import all_plus, count_allowed, count_too_early
 
@@ -32,7 +32,7 @@ _OTHER = {"left": "right", "right": "left"}
 class IntervalColumns(HeldColumns[IntervalJoin[Any, Any, Any]]):
     """The rows that can still have a match."""
 
-    def arrived(self, port: str, run: Run) -> None:
+    def arrived(self, port: str, run: RowsWithArrays) -> None:
         """Send the pairs of new rows with those that the other side keeps."""
         before, after = self.node._bounds[port]
 
@@ -48,7 +48,7 @@ class IntervalColumns(HeldColumns[IntervalJoin[Any, Any, Any]]):
         if found:
             do_in_turns(self.node, self._sending_pairs(port, run, found))
 
-    def _sending_pairs(self, port: str, run: Run, found: Sequence[Ranges]) -> Iterator[None]:
+    def _sending_pairs(self, port: str, run: RowsWithArrays, found: Sequence[Ranges]) -> Iterator[None]:
         numbers = run.arrays[NUMBER]
         for rows, partners, seconds in pairs_of(run, found, ranks=numbers - numbers.min()):
             parts = {port: run.columns.at(rows), _OTHER[port]: partners}

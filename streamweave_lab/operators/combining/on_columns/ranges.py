@@ -14,7 +14,7 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.gathered import Gatherer
 from streamweave_lab.columns.vector import Array
-from streamweave_lab.operators.combining.waiting_columns import Run
+from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays
 
 NUMBER, CODE, KEY, MATCHED = 1, 2, 3, 4
 """The indexes of a join's values in the `arrays` of a run."""
@@ -28,13 +28,13 @@ PlacesNear = Callable[[Array, Array], tuple[Array, Array]]
 class KeyIndex:
     """The rows of a run by code, and then by place. It stays valid when the run loses its first rows."""
 
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: RowsWithArrays) -> None:
         self.length = len(run)
         self.marks = np.sort(run.arrays[CODE] * self.length + np.arange(self.length))
         self.codes, self.places = np.divmod(self.marks, self.length)
 
     @classmethod
-    def of(cls, run: Run) -> KeyIndex:
+    def of(cls, run: RowsWithArrays) -> KeyIndex:
         """Return the index of a run, which keeps it."""
         run.index = run.index or cls(run)
         index: KeyIndex = run.index
@@ -49,7 +49,7 @@ class KeyIndex:
 class Ranges(NamedTuple):
     """The partners that some rows have in one run: `places[start:end]` for each of the `rows` that has any."""
 
-    run: Run
+    run: RowsWithArrays
     places: Array
     rows: Array
     starts: Array
@@ -66,7 +66,7 @@ class Ranges(NamedTuple):
         return places
 
 
-def ranges_in(run: Run, rows: Run, places_near: PlacesNear) -> Ranges:
+def ranges_in(run: RowsWithArrays, rows: RowsWithArrays, places_near: PlacesNear) -> Ranges:
     """Return the partners in `run` of `rows`, in the order of their `KeyIndex`. `rows` must have lost none."""
     index, own = KeyIndex.of(run), KeyIndex.of(rows)
     lost = index.length - len(run)
@@ -80,7 +80,7 @@ def ranges_in(run: Run, rows: Run, places_near: PlacesNear) -> Ranges:
     return Ranges(run, places, own.places.take(found), starts.take(found), ends.take(found))
 
 
-def note_matches(rows: Run, ranges: Ranges) -> None:
+def note_matches(rows: RowsWithArrays, ranges: Ranges) -> None:
     """Note on both sides which rows have a match, without making their pairs."""
     rows.arrays[MATCHED][ranges.rows] = True
     starts = ranges.starts.copy()
@@ -88,7 +88,7 @@ def note_matches(rows: Run, ranges: Ranges) -> None:
     ranges.run.arrays[MATCHED][ranges.places.take(_all_between(starts, ranges.ends))] = True
 
 
-def pairs_of(rows: Run, found: Sequence[Ranges], ranks: Array) -> Iterator[tuple[Array, Columns, Array]]:
+def pairs_of(rows: RowsWithArrays, found: Sequence[Ranges], ranks: Array) -> Iterator[tuple[Array, Columns, Array]]:
     """Yield some pairs at a time: the places in `rows`, the partners, and their times.
 
     They are in the order of the rows' `ranks`, which count from 0. A row's partners are sorted by time and arrival.
@@ -110,7 +110,7 @@ def pairs_of(rows: Run, found: Sequence[Ranges], ranks: Array) -> Iterator[tuple
         done = int(totals[end - 1])
 
 
-def _merged(parts: Sequence[tuple[Run, Array, Array]], ranks: Array) -> tuple[Array, Columns, Array]:
+def _merged(parts: Sequence[tuple[RowsWithArrays, Array, Array]], ranks: Array) -> tuple[Array, Columns, Array]:
     """Put the pairs with the rows of several runs into the order that `pairs_of` promises."""
     rows = np.concatenate([rows for _, rows, _ in parts])
     partners = Gatherer().joined(*(run.columns.at(places) for run, _, places in parts))

@@ -16,7 +16,7 @@ from streamweave_lab.operators.combining.join import WindowJoin
 from streamweave_lab.operators.combining.on_columns.entries import Entries, WindowOfColumns
 from streamweave_lab.operators.combining.on_columns.held import HeldColumns
 from streamweave_lab.operators.combining.on_columns.ranges import MATCHED, NUMBER, note_matches, pairs_of, ranges_in
-from streamweave_lab.operators.combining.waiting_columns import Run, taken_together
+from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays, taken_together
 from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.windows.on_columns.placing import intervals
 
@@ -45,7 +45,7 @@ class WindowColumns(HeldColumns[WindowJoin[Any, Any, Any]]):
                     yield from self.sending(f"{port}_only", {port: unmatched.columns}, self._last_instants(unmatched))
             self.node.holds -= sum(map(len, due.values()))
 
-    def _sending_pairs(self, left: Run, right: Run) -> Iterator[None]:
+    def _sending_pairs(self, left: RowsWithArrays, right: RowsWithArrays) -> Iterator[None]:
         for start in range(0, len(left), _ROWS_AT_ONCE):
             run = left.at(slice(start, start + _ROWS_AT_ONCE))
             note_matches(run, ranges := ranges_in(right, run, _places_in_same_window))
@@ -55,7 +55,7 @@ class WindowColumns(HeldColumns[WindowJoin[Any, Any, Any]]):
                 yield from self.sending("out", parts, last_instants.take(rows))
             yield
 
-    def _last_instants(self, run: Run) -> Array:
+    def _last_instants(self, run: RowsWithArrays) -> Array:
         """Return the last instant of each row's window."""
         starts, counts = _windows_of(run.seconds)
         ends = np.array([self.node._every.bounds(start)[1] for start in starts], float)
@@ -63,7 +63,7 @@ class WindowColumns(HeldColumns[WindowJoin[Any, Any, Any]]):
 
     def views(self) -> Iterable[StateView]:
         """Return what the node's `_state_views` does."""
-        windows: dict[float, list[tuple[str, Run]]] = {}
+        windows: dict[float, list[tuple[str, RowsWithArrays]]] = {}
         for port, run in self.entries().runs:
             first = 0
             for start, count in zip(*_windows_of(run.seconds), strict=True):

@@ -44,7 +44,7 @@ def running_rows(
     parts = fold.parts or {}
     befores = members_of(list(map(table.values.get, batch.keys, repeat(fold.initial))), len(parts))
     zeros = maker.snapshot() or {}
-    runs = _Runs(batch.groups)
+    runs = _KeyRuns(batch.groups)
     results = {}
     afters = []
     for (name, part), before in zip(parts.items(), befores, strict=True):
@@ -82,7 +82,7 @@ def _key_columns(batch: KeyedBatch, names: Sequence[str]) -> Columns:
     return selected(columns, {name: name for name in names})
 
 
-class _Runs:
+class _KeyRuns:
     """The places of the keys and of their rows in one array."""
 
     def __init__(self, groups: Groups) -> None:
@@ -152,12 +152,12 @@ def _present(vector: Vector) -> Array:
     return np.ones(len(vector.values), bool) if vector.missing is None else ~vector.missing
 
 
-def _count(runs: _Runs, before: Sequence[int], vector: Vector) -> _Outcome:
+def _count(runs: _KeyRuns, before: Sequence[int], vector: Vector) -> _Outcome:
     counts = runs.counted(before, vector)
     return Vector("int", counts[runs.rows]), counts[runs.ends].tolist()
 
 
-def _sum(zero: Any, runs: _Runs, before: Sequence[Any], vector: Vector) -> _Outcome:
+def _sum(zero: Any, runs: _KeyRuns, before: Sequence[Any], vector: Vector) -> _Outcome:
     """Continue a sum. A row shows the total 0 as `zero`, which has the type of the sums before it."""
     present = _present(vector)
     if vector.kind != "float":
@@ -177,13 +177,13 @@ def _sum(zero: Any, runs: _Runs, before: Sequence[Any], vector: Vector) -> _Outc
     return Vector("float", totals[runs.rows]), after
 
 
-def _mean(runs: _Runs, before: Sequence[tuple[int, float]], vector: Vector) -> _Outcome:
+def _mean(runs: _KeyRuns, before: Sequence[tuple[int, float]], vector: Vector) -> _Outcome:
     old_counts, old_totals = members_of(before, 2)
     counts, totals = runs.counted(old_counts, vector), runs.added(old_totals, vector.values, vector.missing)
     return runs.result("float", totals / counts, counts == 0), runs.at_ends(counts, totals)
 
 
-def _std(runs: _Runs, before: Sequence[tuple[int, float, float, float]], vector: Vector) -> _Outcome:
+def _std(runs: _KeyRuns, before: Sequence[tuple[int, float, float, float]], vector: Vector) -> _Outcome:
     old_counts, old_shifts, old_totals, old_squares = members_of(before, 4)
     counts, floats = runs.counted(old_counts, vector), vector.values.astype(float)
     shifts = _kept(runs, old_shifts, floats, is_taken=_present(vector) & (counts[runs.rows] == 1))
@@ -195,13 +195,13 @@ def _std(runs: _Runs, before: Sequence[tuple[int, float, float, float]], vector:
     return runs.result("float", deviations, counts < 2), runs.at_ends(counts, shifts, totals, squares)
 
 
-def _kept(runs: _Runs, before: Sequence[Any] | Array, values: Array, is_taken: Array) -> Array:
+def _kept(runs: _KeyRuns, before: Sequence[Any] | Array, values: Array, is_taken: Array) -> Array:
     """Return for each place the value of the last taken row of its key, or else the one before the batch."""
     origins = np.maximum.accumulate(runs.laid_out(runs.heads, runs.rows * is_taken))
     return np.asarray(runs.laid_out(before, values).take(origins))
 
 
-def _one_value(name: str, runs: _Runs, before: Sequence[Any], vector: Vector) -> _Outcome:
+def _one_value(name: str, runs: _KeyRuns, before: Sequence[Any], vector: Vector) -> _Outcome:
     """Continue `first`, `last`, `min` or `max`, whose accumulator is one of the values, or None."""
     if not {NoneType, _TYPE_BY_KIND[vector.kind]}.issuperset(map(type, before)):
         raise TypeError
@@ -220,7 +220,7 @@ def _one_value(name: str, runs: _Runs, before: Sequence[Any], vector: Vector) ->
     return runs.result(vector.kind, kept, counts == 0), after
 
 
-_RUNNING: dict[str, Callable[[_Runs, Sequence[Any], Vector], _Outcome]] = {
+_RUNNING: dict[str, Callable[[_KeyRuns, Sequence[Any], Vector], _Outcome]] = {
     "count": _count,
     "mean": _mean,
     "std": _std,

@@ -1,7 +1,7 @@
 """The aggregate `sw.quantiles`, such as the median of a window, in bounded memory.
 
-It is a Fold, which updates an accumulator with each item. The accumulator is a `Sketch`: it keeps the first 512 values
-as they are, so that small panes (the items of one key in one window) are exact. Beyond that it moves them into a
+It is a Fold, which updates an accumulator with each item. The accumulator is a `QuantileSketch`: it keeps the first 512
+values as they are, so that small panes (the items of one key in one window) are exact. Beyond that it moves them into a
 t-digest, a summary of some hundred weighted means (centroids) from which quantiles are estimated. The t-digest comes
 from Apache DataSketches, which the extra `sketches` installs.
 """
@@ -61,7 +61,7 @@ def quantiles(f: Any, *shares: float) -> Fold[Any, Any]:
     f = live_picker("sw.quantiles()", "f", f)
     _digest_class()  # loading it takes a tenth of a second, so do it before the graph runs
 
-    def step(sketch: Sketch, item: Any) -> Sketch:
+    def step(sketch: QuantileSketch, item: Any) -> QuantileSketch:
         value = f(item)
         _check_finite(value)
         newest = sketch.newest
@@ -71,13 +71,13 @@ def quantiles(f: Any, *shares: float) -> Fold[Any, Any]:
         return sketch
 
     sketching: Fold[Any, Any] = Fold(
-        Sketch(),
+        QuantileSketch(),
         step,
         lambda sketch: sketch.at(shares),
-        merge=Sketch.merge,
-        save=Sketch.save,
-        load=Sketch.load,
-        at_once=AtOnce(f, Sketch.take),  # adds the values of many items in one call
+        merge=QuantileSketch.merge,
+        save=QuantileSketch.save,
+        load=QuantileSketch.load,
+        at_once=AtOnce(f, QuantileSketch.take),  # adds the values of many items in one call
         name="quantiles",
         of=f,
         check=_check_all_finite,  # lets an item be refused before any aggregate has changed
@@ -114,7 +114,7 @@ def _skipping(fold: Fold[Any, Any], f: Callable[[Any], Any]) -> Fold[Any, Any]:
 
 
 class SortedValues(NamedTuple):
-    """Values in ascending order. The fold's `result` takes these in the place of a Sketch too."""
+    """Values in ascending order. The fold's `result` takes these in the place of a QuantileSketch too."""
 
     values: list[float]
 
@@ -125,7 +125,7 @@ class SortedValues(NamedTuple):
         return tuple(_interpolate(self.values, share * (len(self.values) - 1)) for share in shares)
 
 
-class Sketch:
+class QuantileSketch:
     """The newest values as they are, and a t-digest of those before.
 
     The digest grows in steps of `EXACT + 1` values, counted from the first. So a snapshot or an early result in between
@@ -139,12 +139,12 @@ class Sketch:
         self.before = before
         """The t-digest of the earlier values; None while there are none."""
 
-    def __deepcopy__(self, _memo: object) -> Sketch:
+    def __deepcopy__(self, _memo: object) -> QuantileSketch:
         if not self.newest and self.before is None:  # a shortcut, as each new pane copies the empty sketch
-            return Sketch()
+            return QuantileSketch()
         return self.load(self.save())
 
-    def take(self, values: list[Any]) -> Sketch:
+    def take(self, values: list[Any]) -> QuantileSketch:
         """Add these values. Raises: ValueError, and adds none, if one of them is not a finite number."""
         _check_all_finite(values)
         self.newest += values
@@ -152,7 +152,7 @@ class Sketch:
             self.compress(EXACT + 1)  # as many as when they come one by one
         return self
 
-    def merge(self, other: Sketch) -> Sketch:
+    def merge(self, other: QuantileSketch) -> QuantileSketch:
         """Add the values of `other`, which must not be used after that."""
         if other.before is not None:
             self.compress()
@@ -176,7 +176,7 @@ class Sketch:
         return self.newest[:], None if self.before is None else self.before.serialize()
 
     @classmethod
-    def load(cls, saved: tuple[list[float], bytes | None]) -> Sketch:
+    def load(cls, saved: tuple[list[float], bytes | None]) -> QuantileSketch:
         """Return a sketch made of what `save` returned."""
         newest, before = saved
         return cls(newest[:], None if before is None else _digest_class().deserialize(before))

@@ -32,7 +32,7 @@ from streamweave_lab.graph.values.comparing import may_be_misordered
 from streamweave_lab.graph.values.node_warnings import note_tie
 from streamweave_lab.operators.windows.folds.arithmetic import warn_of_counted_false
 from streamweave_lab.operators.windows.folds.folds import Fold, written
-from streamweave_lab.operators.windows.folds.quantiles import Sketch
+from streamweave_lab.operators.windows.folds.quantiles import QuantileSketch
 
 
 def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns: Columns) -> list[Any]:
@@ -375,14 +375,17 @@ def _distinct_values(_before: Sequence[set[Any]], values: Values) -> list[list[A
     return values.by_group(Groups.of_codes(values.of_row, values.group_count).divided_by(values.vector).first_rows)
 
 
-def _finite_values(_before: Sequence[Sketch], values: Values) -> list[list[Any]]:
+def _finite_values(_before: Sequence[QuantileSketch], values: Values) -> list[list[Any]]:
     """Return the values of each group's rows, for quantiles."""
     if not np.isfinite(values.floats).all():
         raise ValueError
     return values.by_group(np.arange(len(values.of_row)))
 
 
-_IN_PLACE: dict[str, Callable[[Any, list[Any]], object]] = {"count_distinct": set.update, "quantiles": Sketch.take}
+_IN_PLACE: dict[str, Callable[[Any, list[Any]], object]] = {
+    "count_distinct": set.update,
+    "quantiles": QuantileSketch.take,
+}
 """These accumulators change in place. Their `_STEPS` only return the values, which `folded` adds with this function."""
 _STEPS: dict[str, Callable[[Sequence[Any], Values], list[Any]]] = {
     "count": _count,

@@ -24,7 +24,7 @@ from streamweave_lab.operators.windows.window_state import free
 _KEYS_AT_ONCE = 1024
 
 
-class _Part(NamedTuple):
+class _SlicePart(NamedTuple):
     """Some entries of a slice."""
 
     keys: list[Any]
@@ -76,7 +76,7 @@ def merging_packed(
     return panes
 
 
-def _parts_of(time_slice: Slice, packing: Packing, codes: dict[Any, int]) -> Iterator[_Part]:
+def _parts_of(time_slice: Slice, packing: Packing, codes: dict[Any, int]) -> Iterator[_SlicePart]:
     """Yield the entries of a slice in parts, which it keeps until it changes. Raises: NeedsRows."""
     if time_slice.packed is not None:
         yield from time_slice.packed
@@ -86,6 +86,6 @@ def _parts_of(time_slice: Slice, packing: Packing, codes: dict[Any, int]) -> Ite
     while own_keys := [*islice(keys, _KEYS_AT_ONCE)]:
         arrivals, accumulators = members_of([*islice(entries, len(own_keys))], 2)
         own_codes = np.fromiter(map(codes.setdefault, own_keys, map(len, repeat(codes))), int, len(own_keys))
-        parts.append(_Part(own_keys, own_codes, np.array(arrivals), packing.packed(accumulators)))
+        parts.append(_SlicePart(own_keys, own_codes, np.array(arrivals), packing.packed(accumulators)))
         yield parts[-1]
     time_slice.packed = parts

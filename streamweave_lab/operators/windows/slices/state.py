@@ -49,7 +49,7 @@ _FEWEST_PACKED_KEYS = 128
 """It pays if the slices have so many keys on average."""
 
 
-class Place(NamedTuple):
+class SlicePlace(NamedTuple):
     """Where the items of one slice of time go. It is valid for one batch."""
 
     start: float
@@ -147,13 +147,13 @@ class SlicedState(SlidingState):
             start = end
         do_in_turns(self.node, taking(start, length))
 
-    def place_of(self, time: float) -> Place:
-        """Return the Place of a time, and open its slice and windows. Raises: ValueError if the time is not finite."""
+    def place_of(self, time: float) -> SlicePlace:
+        """Return the place of a time, and open its slice and windows. Raises: ValueError if the time is not finite."""
         grid, number = self.grid, self.grid.slice_at(time)
         first, last = grid.first_window(number), grid.last_window(number)
         start, end = grid.slice_bounds(number)
         if first >= self.first_sliced:
-            return Place(start, end, self._slices.open(number))
+            return SlicePlace(start, end, self._slices.open(number))
         # The windows from `first` to before `until` are whole or closed. Skip those that are surely closed, but look at
         # one more, in case the subtraction has rounded.
         until = int(min(last + 1, self.first_sliced))
@@ -165,7 +165,7 @@ class SlicedState(SlidingState):
             time_slice = self._slices.open(number)
             self._stacks.changed.add(number)  # it may be in the stacks already, from an earlier window
             time_slice.packed = None
-        return Place(start, end, time_slice, windows, misses_some=len(windows) < until - first)
+        return SlicePlace(start, end, time_slice, windows, misses_some=len(windows) < until - first)
 
     def take_rows(self, items: list[Any], times: list[float]) -> None:
         """Put each item into its slice. No window is sent meanwhile."""
@@ -173,10 +173,12 @@ class SlicedState(SlidingState):
         step = self.fold.step
         sends_early = self.options.early
         cell_seconds = self.options.size.cell_seconds
-        places: dict[float, Place] = {}  # a cache by `time // cell_seconds`; that may round, so the bounds are checked
+        places: dict[
+            float, SlicePlace
+        ] = {}  # a cache by `time // cell_seconds`; that may round, so the bounds are checked
         late: list[tuple[Any, float]] = []
         partly_late: list[tuple[Any, float]] = []
-        start, end, time_slice, windows, misses_some = Place(inf, -inf, None)  # no time is within these bounds
+        start, end, time_slice, windows, misses_some = SlicePlace(inf, -inf, None)  # no time is within these bounds
         for item, time in with_times(self.node, items, times):
             try:
                 if not (start <= time and time < end):

@@ -20,7 +20,7 @@ _ANSWER_SECONDS = 20.0
 
 
 @dataclass(frozen=True)
-class Cluster:
+class ClusterSize:
     """How many workers run the graph."""
 
     workers: int = 3

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from streamweave_lab.ops.deploy.kubernetes.cluster import Cluster
+from streamweave_lab.ops.deploy.kubernetes.cluster import ClusterSize
 from streamweave_lab.ops.deploy.kubernetes.dask_pods import SCHEDULER_PORT, scheduler_name, scheduler_pod, worker_pod
 from streamweave_lab.ops.deploy.kubernetes.pod import PodOptions
 from streamweave_lab.ops.deploy.yaml_text import to_yaml
@@ -16,7 +16,7 @@ from streamweave_lab.ops.deploy.yaml_text import to_yaml
 Manifest = dict[str, Any]
 
 
-def cluster_files(options: PodOptions, cluster: Cluster) -> dict[str, str]:
+def cluster_files(options: PodOptions, cluster: ClusterSize) -> dict[str, str]:
     """Return the manifests that only a cluster needs, as text by file name."""
     scheduler = scheduler_name(options)
     workers = f"{options.deployment.name}-worker"
@@ -88,7 +88,7 @@ def _scheduler_service(options: PodOptions, name: str) -> Manifest:
     }
 
 
-def _disruption_budget(options: PodOptions, name: str, cluster: Cluster) -> Manifest:
+def _disruption_budget(options: PodOptions, name: str, cluster: ClusterSize) -> Manifest:
     """Return a budget that keeps a majority of the workers, but always lets one be evicted."""
     quorum = cluster.workers // 2 + 1
     return {
@@ -103,7 +103,7 @@ def _disruption_budget(options: PodOptions, name: str, cluster: Cluster) -> Mani
     }
 
 
-def _autoscaler(options: PodOptions, name: str, cluster: Cluster) -> Manifest:
+def _autoscaler(options: PodOptions, name: str, cluster: ClusterSize) -> Manifest:
     """Return an autoscaler that removes one worker at a time, so that the others can take over its shards."""
     metrics = []
     if cluster.target_backlog:

@@ -17,7 +17,7 @@ from typing import Any
 from streamweave_lab.ops.deploy import names
 from streamweave_lab.ops.deploy.deployment import Deployment, raise_problems
 from streamweave_lab.ops.deploy.kubernetes import quantities
-from streamweave_lab.ops.deploy.kubernetes.cluster import Cluster, worker_files
+from streamweave_lab.ops.deploy.kubernetes.cluster import ClusterSize, worker_files
 from streamweave_lab.ops.deploy.kubernetes.cluster_files import cluster_files
 from streamweave_lab.ops.deploy.kubernetes.dask_pods import TLS_FILES, coordinator_pod, with_standby
 from streamweave_lab.ops.deploy.kubernetes.job import JOB_COMMENT, job
@@ -53,7 +53,7 @@ class Kubernetes(PodOptions):
     storage_class: str | None = None
     pod_monitor: bool = False
     """Write a PodMonitor for the Prometheus operator, instead of annotations for a Prometheus without it."""
-    cluster: Cluster | None = None
+    cluster: ClusterSize | None = None
     """Run the graph on the workers of a Dask cluster, with its state in PostgreSQL instead of on a volume."""
 
     def __post_init__(self) -> None:

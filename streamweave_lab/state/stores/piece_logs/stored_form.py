@@ -16,7 +16,7 @@ from zlib import crc32
 
 from streamweave_lab.state.manifest import Manifest, find_damage, logs_in
 from streamweave_lab.state.pieces import LostPiecesError, Pieces, chained
-from streamweave_lab.state.spool import IN_MEMORY_BYTES, Span, Spool
+from streamweave_lab.state.spool import IN_MEMORY_BYTES, Spool, SpoolSpan
 from streamweave_lab.state.store import Checkpoint
 
 _CRC_BYTES = 4
@@ -100,18 +100,18 @@ class PieceReader:
 
     def read_whole(
         self, manifest: Manifest, tails: States
-    ) -> tuple[Mapping[str, bytes | Span | None], tuple[str, ...]]:
+    ) -> tuple[Mapping[str, bytes | SpoolSpan | None], tuple[str, ...]]:
         """Return the whole state of each node, and the problems. The states are of no use if there are any."""
         if problems := find_damage(manifest, tails) + self._known_damage(manifest):
             return tails, problems
-        states: dict[str, bytes | Span | None] = dict(tails)
+        states: dict[str, bytes | SpoolSpan | None] = dict(tails)
         joined = Spool()
         for node, logs in logs_in(manifest).items():
             start = joined.size
             for pieces in logs:
                 self._read_log(pieces, joined)
             joined.write(tails[node] or b"")
-            state = Span(joined, start, joined.size)
+            state = SpoolSpan(joined, start, joined.size)
             states[node] = bytes(state) if len(state) < IN_MEMORY_BYTES else state
         return states, self._known_damage(manifest)
 

@@ -33,7 +33,7 @@ from streamweave_lab.state.lease import Lease, LeaseOwner, Write
 from streamweave_lab.state.outages import lock_wait_ms, may_wait, without_waiting
 from streamweave_lab.state.stores.database import Database
 from streamweave_lab.state.stores.postgres import lookout
-from streamweave_lab.state.stores.postgres.session import KEEPALIVES, Session
+from streamweave_lab.state.stores.postgres.session import KEEPALIVES, PostgresSession
 
 _KEY = "'streamweave_leases'::regclass::oid::int, hashtext({})"
 """The two numbers of the lock: our table, which differs between schemas, and the graph's name."""
@@ -63,7 +63,7 @@ _OVERDUE_SECONDS = 5.0
 _OUTAGE_SECONDS = 2.0
 """An answer that takes so long shows that the server was away."""
 
-_seen_held: WeakKeyDictionary[Session, dict[str, tuple[object, float]]] = WeakKeyDictionary()
+_seen_held: WeakKeyDictionary[PostgresSession, dict[str, tuple[object, float]]] = WeakKeyDictionary()
 """The graphs that a store has last found held: by which connection, and until when their holder may come back."""
 
 
@@ -75,7 +75,12 @@ class PostgresLease(Lease):
     """
 
     def __init__(
-        self, session: Session, graph: str, write: Write, alive: Callable[[], bool], released: Callable[[], None]
+        self,
+        session: PostgresSession,
+        graph: str,
+        write: Write,
+        alive: Callable[[], bool],
+        released: Callable[[], None],
     ) -> None:
         super().__init__(f"{session.where} {graph}", graph, session.where, write, alive)
         self._session = session
@@ -214,7 +219,7 @@ class PostgresLease(Lease):
                 self._renewing.release()
 
 
-def leases_of(session: Session) -> list[PostgresLease]:
+def leases_of(session: PostgresSession) -> list[PostgresLease]:
     """Return the leases that were taken through a store's session and not left. They may be lost."""
     leases = (reference() for reference in Lease._held.valuerefs())  # other threads may take and leave meanwhile
     return [each for each in leases if isinstance(each, PostgresLease) and each._session is session]

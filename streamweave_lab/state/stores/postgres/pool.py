@@ -1,8 +1,8 @@
 """A few connections to PostgreSQL that many threads share, so that a worker process does not need one for each.
 
-A Session is one connection, which is opened at its first use and offers transactions by `reading` and `writing`.
-A SessionPool can be used in place of a Session, and runs each transaction on a free one. If the server refuses a
-further connection, the threads make do with those that are open.
+A PostgresSession is one connection, which is opened at its first use and offers transactions by `reading` and
+`writing`. A SessionPool can be used in place of a PostgresSession, and runs each transaction on a free one. If the
+server refuses a further connection, the threads make do with those that are open.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from threading import Condition, Semaphore, get_ident
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.outages import ON_ANSWER
-from streamweave_lab.state.stores.postgres.session import Session, Statements
+from streamweave_lab.state.stores.postgres.session import PostgresSession, Statements
 
 _REFUSED_SECONDS = 5.0
 """For so long after the server has refused one more connection, the threads share those that there are."""
@@ -24,16 +24,18 @@ _SPARE_SECONDS = 10.0
 """A connection that was not needed for so long is closed, because another process may lack one."""
 
 
-class SessionPool(Session):
+class SessionPool(PostgresSession):
     """Gives each transaction one of at most `size` connections, of which writers always leave one for readers.
 
     A thread that waits for a database lock gives its connection up after a second, and its caller must try again.
     """
 
-    def __init__(self, session: Session, size: int) -> None:
+    def __init__(self, session: PostgresSession, size: int) -> None:
         # Connect as `session` does. Without `patient`, a wait for a database lock ends after a second.
         super().__init__(session._url, session.on_connect, patient=False, password=session._password)
-        self._sessions: list[Session] = [copy(self) for _ in range(size)]  # a copy is a plain, unconnected Session
+        self._sessions: list[PostgresSession] = [
+            copy(self) for _ in range(size)
+        ]  # a copy is a plain, unconnected PostgresSession
         self._free_since = dict.fromkeys(self._sessions, -inf)
         """The free sessions, each with the time of its last use; -inf for never."""
         self._freed = Condition()
@@ -49,12 +51,12 @@ class SessionPool(Session):
     @contextmanager
     def reading(self) -> Iterator[Statements]:
         """Return a context in which everything is read as of one moment. Raises: StateError."""
-        with self._transaction(Session.reading) as db:
+        with self._transaction(PostgresSession.reading) as db:
             yield db
 
     @contextmanager
     def writing(self, action: str = "written", first_expression: str = "NULL") -> Iterator[Statements]:
-        """Return a context in which everything is written, or nothing. The arguments are passed to the Session."""
+        """Return a context in which everything is written, or nothing. The arguments are passed to the session."""
         with self._writer_slot():
             with self._transaction(lambda session: session.writing(action, first_expression)) as db:
                 yield db
@@ -75,7 +77,9 @@ class SessionPool(Session):
             yield
 
     @contextmanager
-    def _transaction(self, begin: Callable[[Session], AbstractContextManager[Statements]]) -> Iterator[Statements]:
+    def _transaction(
+        self, begin: Callable[[PostgresSession], AbstractContextManager[Statements]]
+    ) -> Iterator[Statements]:
         """Borrow a session, and `begin` a transaction on it. If it cannot connect while others can, try another."""
         while True:
             with ExitStack() as stack:
@@ -96,7 +100,7 @@ class SessionPool(Session):
     def _has_connection(self) -> bool:
         return any(session.is_connected for session in self._sessions)
 
-    def _take(self) -> Session:
+    def _take(self) -> PostgresSession:
         """Wait for a free session, and borrow it."""
         with self._freed:
             while (session := self._choose_free()) is None:
@@ -104,13 +108,13 @@ class SessionPool(Session):
             del self._free_since[session]
             return session
 
-    def _choose_free(self) -> Session | None:
+    def _choose_free(self) -> PostgresSession | None:
         """Return a free session, or None. Prefer the open one that was used last, so that the others become spare."""
         may_connect = SYSTEM_CLOCK.now() > self._refused_at + _REFUSED_SECONDS or not self._has_connection()
         usable = [session for session in self._free_since if session.is_connected or may_connect]
         return max(usable, key=lambda session: (session.is_connected, self._free_since[session]), default=None)
 
-    def _give_back(self, session: Session) -> None:
+    def _give_back(self, session: PostgresSession) -> None:
         """Free a session, and close the connections that were not needed for long."""
         with self._freed:
             now = SYSTEM_CLOCK.now()

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 from streamweave_lab.state.lease import file_name_for
 from streamweave_lab.state.stores.postgres.lease import leases_of
-from streamweave_lab.state.stores.postgres.session import Session, Statements, create_tables
+from streamweave_lab.state.stores.postgres.session import PostgresSession, Statements, create_tables
 
 _TABLE = "streamweave_record"
 _SCHEMA = (
@@ -26,10 +26,10 @@ _APPEND = """INSERT INTO streamweave_record
 class PostgresRecordStorage:
     """The RecordStorage of a PostgresStore. The first append creates the table."""
 
-    def __init__(self, store_session: Session) -> None:
+    def __init__(self, store_session: PostgresSession) -> None:
         self._store_session = store_session
         # If the server is away, the caller tries again.
-        self._session = Session(store_session._url, patient=False, password=store_session._password)
+        self._session = PostgresSession(store_session._url, patient=False, password=store_session._password)
 
     def __str__(self) -> str:
         return self._session.where

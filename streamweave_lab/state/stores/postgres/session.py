@@ -1,8 +1,8 @@
 """A session with a PostgreSQL server: it connects when it is first used, and again when the connection has broken.
 
-The checkpoint store and the table sinks do all their work through `Session.reading` and `Session.writing`, each of
-which is one transaction. Errors of psycopg become StateErrors with a remedy. If the connection breaks during a COMMIT,
-the session connects again and asks the server whether the commit was made.
+The checkpoint store and the table sinks do all their work through `PostgresSession.reading` and
+`PostgresSession.writing`, each of which is one transaction. Errors of psycopg become StateErrors with a remedy. If the
+connection breaks during a COMMIT, the session connects again and asks the server whether the commit was made.
 
 A transaction ends when its client has been silent for ten seconds, so a frozen or cut-off process holds up nobody for
 longer. The Connection of a living process pings meanwhile. The Lookout ends what the server's timeout misses.
@@ -103,7 +103,7 @@ class UnknownOutcomeError(StateError):
     """The connection broke in a commit, and the server cannot say whether it was made. It counts as an outage."""
 
 
-class Session:
+class PostgresSession:
     """One connection at a time, for one thread at a time. `on_connect` has hooks for each new connection.
 
     A `patient` session waits 10 s for a server that answered before, and 30 s for a lock. An impatient one waits
@@ -134,15 +134,15 @@ class Session:
         """SERVER_START and _SERVER_LIFE when the connection was made."""
         _sessions.add(self)
 
-    def __reduce__(self) -> tuple[type[Session], tuple[object, ...]]:
-        return Session, (self._url, self.on_connect, self.patient, self._password)
+    def __reduce__(self) -> tuple[type[PostgresSession], tuple[object, ...]]:
+        return PostgresSession, (self._url, self.on_connect, self.patient, self._password)
 
-    def __copy__(self) -> Session:
-        twin = Session(self._url, self.on_connect, self.patient, self._password)
+    def __copy__(self) -> PostgresSession:
+        twin = PostgresSession(self._url, self.on_connect, self.patient, self._password)
         twin._has_answered = self._has_answered
         return twin
 
-    def __deepcopy__(self, _memo: object) -> Session:
+    def __deepcopy__(self, _memo: object) -> PostgresSession:
         return self.__copy__()
 
     @property
@@ -429,7 +429,7 @@ def _read_url(url: str, password: object = None) -> tuple[dict[str, Any], str]:
 
 # --- Forked processes ---
 
-_sessions: WeakSet[Session] = WeakSet()
+_sessions: WeakSet[PostgresSession] = WeakSet()
 _parent_connections: list[object] = []
 """Connections of the parent process, which psycopg would complain about if they were deleted here."""
 

@@ -2,8 +2,9 @@
 
 The base class reads and writes checkpoints: a row with the manifest (JSON that describes one), a row for the state of
 each node, and two further tables for pieces, the chunks of large states. This module adds what is particular to
-PostgreSQL: the schema, ids from a sequence, and transactions on a Session, which is a connection that reconnects. The
-lease, which lets one run at a time write a graph, has a Session for its lock and one for its checkpoints.
+PostgreSQL: the schema, ids from a sequence, and transactions on a PostgresSession, which is a connection that
+reconnects. The lease, which lets one run at a time write a graph, has a PostgresSession for its lock and one for its
+checkpoints.
 
 The modules that need psycopg are imported inside functions, because it is an optional dependency.
 """
@@ -58,9 +59,9 @@ class PostgresStore(TransactionalStore):
     def __init__(self, url: str, keep: int = 10, *, password: Callable[[], str] | None = None) -> None:
         super().__init__(keep)
         with needing("PostgresStore", "postgres"):
-            from streamweave_lab.state.stores.postgres.session import Session
+            from streamweave_lab.state.stores.postgres.session import PostgresSession
         self._piece_tables = _PieceTables()
-        self._session = Session(url, on_connect=[_prepare, self._piece_tables.inspect], password=password)
+        self._session = PostgresSession(url, on_connect=[_prepare, self._piece_tables.inspect], password=password)
 
     def __copy__(self) -> PostgresStore:
         """Return the same store with a connection of its own."""

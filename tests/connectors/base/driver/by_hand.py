@@ -9,7 +9,7 @@ import streamweave_lab as sw
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connector_base.driver import common
 from streamweave_lab.connector_base.undoable import Undoable
-from streamweave_lab.state.committing import Link
+from streamweave_lab.state.committing import CommitLink
 from streamweave_lab.state.outages import Outage
 from streamweave_lab.testing import Drive
 from streamweave_lab.threads import outcome_of
@@ -229,7 +229,9 @@ class Run(Drive):
         self.target, self.asked, self.is_woken = target, 0, False
         sink = SinkTo(target, is_real_time=real_time)
         vars(sink).update(traits)
-        sink._link = Link(self._ask, self._wake, Outage("sink", "sink", repr, self.tell), store, 1.0, lambda _: None)
+        sink._link = CommitLink(
+            self._ask, self._wake, Outage("sink", "sink", repr, self.tell), store, 1.0, lambda _: None
+        )
         super().__init__(sink)
         if state is not None:
             self.node.restore(state)

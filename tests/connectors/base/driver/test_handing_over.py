@@ -8,7 +8,7 @@ import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connector_base import lineage
 from streamweave_lab.connector_base.driver.handover import (
-    Handover,
+    SinkHandover,
     cut_back_to,
     handed_over,
     states_of_writers,
@@ -298,7 +298,7 @@ def test_after_lost_commits_a_sink_that_can_undo_rolls_back_its_own_writer_only(
 )
 def test_after_lost_commits_the_new_writer_appends_unless_it_has_yet_to_replace_old_rows(state, mode, next_mode):
     sink = File(mode=mode)
-    Handover(sink, with_new_writer(sink, state, None, keeps_rows=False)["moved"])
+    SinkHandover(sink, with_new_writer(sink, state, None, keeps_rows=False)["moved"])
     assert sink.mode == next_mode
 
 
@@ -307,7 +307,7 @@ def test_after_lost_commits_the_new_writer_appends_unless_it_has_yet_to_replace_
 
 def taking_over(sink, *formers, **more):
     drive = Drive(sink)
-    return drive, Handover(drive.node, moved(*formers, **more)["moved"])
+    return drive, SinkHandover(drive.node, moved(*formers, **more)["moved"])
 
 
 def rejected_by(drive, handover):
@@ -331,7 +331,7 @@ def test_what_is_left_to_do_stays_in_the_state_until_it_is_done_and_the_new_writ
     more = {"line": "r_2", "lost commits": True}
     state = moved(former(rows("a", "x") | {"first": 0}), **more)
     saved, drive = deepcopy(state), Drive(Service())
-    handover = Handover(drive.node, state["moved"])
+    handover = SinkHandover(drive.node, state["moved"])
     before = handover.added_to(B)
     handover.finish()
     finished = handover.added_to(B)

@@ -18,7 +18,7 @@ from streamweave_lab.connector_base.splits import on_columns, split
 from streamweave_lab.connectors import Arrow, Parquet
 from streamweave_lab.connectors.files.read.columnar import blocks, files
 from streamweave_lab.connectors.files.read.records import reader
-from streamweave_lab.graph.on_columns import Wanted
+from streamweave_lab.graph.on_columns import WantedColumns
 from streamweave_lab.state.codec import codec
 from tests.connectors.conftest import Polled
 from tests.examples import examples
@@ -121,7 +121,7 @@ def small(monkeypatch):
 
 
 def opened(source, *, on_columns, state=None):
-    source._columns_wanted = Wanted(frozenset(), becomes_rows=False) if on_columns else None
+    source._columns_wanted = WantedColumns(frozenset(), becomes_rows=False) if on_columns else None
     drive = Polled(source)
     if state is not None:
         drive.node.restore(state)

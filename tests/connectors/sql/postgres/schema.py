@@ -14,7 +14,7 @@ from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack, next_line
 from streamweave_lab.connectors import PostgresTable
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.committing import Link
+from streamweave_lab.state.committing import CommitLink
 from streamweave_lab.state.outages import may_pass
 from streamweave_lab.state.stores.postgres import session
 
@@ -31,7 +31,7 @@ class Writing:
     def __init__(self, sink: PostgresTable, *, has_store: bool, has_savepoints: bool) -> None:
         self.said: list[tuple[str, str]] = []
         sink.tell = lambda event, text, level: self.said.append((event, text))
-        sink._link = Link(None, None, None, has_store, 1.0, None, lambda: has_savepoints)
+        sink._link = CommitLink(None, None, None, has_store, 1.0, None, lambda: has_savepoints)
         self.destination = sink.destination()
         self.undoable = sink._undoable(self.destination)
 

@@ -5,7 +5,7 @@ import pytest
 from streamweave_lab.connector_base.destination import Written
 from streamweave_lab.connectors.sql.postgres import recent_writes
 from streamweave_lab.errors import StoreHeldError, WentBackError
-from streamweave_lab.state.stores.postgres.session import Session, UnknownOutcomeError
+from streamweave_lab.state.stores.postgres.session import PostgresSession, UnknownOutcomeError
 from tests.messages import wording
 
 NOT_ONE = {"n": "int CONSTRAINT not_one CHECK (n <> 1)"}
@@ -196,7 +196,7 @@ def append_without_an_answer(run, *values, ending):
         raise UnknownOutcomeError("no answer")
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Session, "_commit", commit)
+        patch.setattr(PostgresSession, "_commit", commit)
         with pytest.raises(UnknownOutcomeError):
             run.append(*values)
     return connections[0]

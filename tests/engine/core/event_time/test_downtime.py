@@ -9,7 +9,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.graph.source import Wait
-from streamweave_lab.operators.keyed.standstill import Standstill
+from streamweave_lab.operators.keyed.standstill import StandstillSpan
 from streamweave_lab.testing.loop import run_virtual
 
 
@@ -137,7 +137,7 @@ def test_a_key_that_really_fell_silent_is_reported_once_its_items_would_have_com
 
 
 def test_a_distant_deadline_keeps_its_time_of_day():
-    assert [*map(Standstill(since=100, until=160).put_off, (90, 110, 170, 222, 1000))] == [162, 172, 222, 222, 1000]
+    assert [*map(StandstillSpan(since=100, until=160).put_off, (90, 110, 170, 222, 1000))] == [162, 172, 222, 222, 1000]
 
 
 def test_the_backlog_of_a_source_that_was_idle_at_the_checkpoint_is_not_late(tmp_path):

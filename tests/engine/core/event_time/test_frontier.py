@@ -1,11 +1,11 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from streamweave_lab.engine.core.event_time.watermarks import Frontier
+from streamweave_lab.engine.core.event_time.watermarks import InputFrontier
 
 
 def test_the_frontier_is_the_minimum_over_inputs():
-    frontier = Frontier(["a", "b"])
+    frontier = InputFrontier(["a", "b"])
     frontier.promise("a", 10.0)
     assert frontier.time is None
     frontier.promise("b", 4.0)
@@ -15,14 +15,14 @@ def test_the_frontier_is_the_minimum_over_inputs():
 
 
 def test_the_frontier_only_moves_forward():
-    frontier = Frontier(["a"])
+    frontier = InputFrontier(["a"])
     frontier.promise("a", 10.0)
     frontier.promise("a", 3.0)
     assert frontier.time == 10.0
 
 
 def test_an_ended_input_does_not_count():
-    frontier = Frontier(["a", "b"])
+    frontier = InputFrontier(["a", "b"])
     frontier.promise("a", 10.0)
     frontier.end("b")
     assert frontier.time == 10.0
@@ -31,7 +31,7 @@ def test_an_ended_input_does_not_count():
 
 
 def test_an_idle_input_does_not_count_until_it_wakes():
-    frontier = Frontier(["a", "b"])
+    frontier = InputFrontier(["a", "b"])
     frontier.promise("b", 1.0)
     frontier.promise("a", 10.0)
     frontier.idle("b")
@@ -44,7 +44,7 @@ def test_an_idle_input_does_not_count_until_it_wakes():
 
 
 def test_a_promise_wakes_an_idle_input():
-    frontier = Frontier(["a", "b"])
+    frontier = InputFrontier(["a", "b"])
     frontier.idle("b")
     frontier.promise("a", 10.0)
     frontier.promise("b", 12.0)
@@ -53,7 +53,7 @@ def test_a_promise_wakes_an_idle_input():
 
 
 def test_with_nothing_left_to_count_the_frontier_stays():
-    frontier = Frontier(["a", "b"])
+    frontier = InputFrontier(["a", "b"])
     frontier.promise("a", 5.0)
     frontier.promise("b", 6.0)
     frontier.idle("b")
@@ -63,7 +63,7 @@ def test_with_nothing_left_to_count_the_frontier_stays():
 
 
 def test_who_holds_the_frontier_is_told():
-    frontier = Frontier(["a", "b", "c"])
+    frontier = InputFrontier(["a", "b", "c"])
     assert frontier.holders() == ("a", "b", "c")
     frontier.promise("a", 5.0)
     frontier.promise("b", 5.0)
@@ -80,7 +80,7 @@ MOVES = st.lists(
 
 @given(MOVES)
 def test_the_frontier_never_goes_back_and_never_passes_an_input_that_counted_when_it_moved(moves):
-    frontier = Frontier("abc")
+    frontier = InputFrontier("abc")
     promised, idle = dict.fromkeys("abc"), set()
     for move, source, time in moves:
         before = frontier.time
@@ -109,7 +109,7 @@ def test_who_looks_from_another_thread_sees_the_holders_while_an_input_ends():
 
     looked_at = []
     first, second = Input(), Input()
-    frontier = Frontier([first, second])
+    frontier = InputFrontier([first, second])
     looked_at.append(frontier)
     assert frontier.holders() == (first, second)
     assert frontier.holders() == (first,)

@@ -20,7 +20,7 @@ from streamweave_lab.errors import RunFailedError
 
 @pytest.fixture(autouse=True)
 def between_cells(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    monkeypatch.setattr(interrupts._Kernel, "loop", None)
+    monkeypatch.setattr(interrupts._InterruptState, "loop", None)
     before = signal.signal(signal.SIGINT, signal.SIG_IGN)
     yield
     signal.signal(signal.SIGINT, before)

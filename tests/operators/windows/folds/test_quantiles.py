@@ -5,7 +5,7 @@ import pytest
 
 from streamweave_lab import Session, Tumbling, Window, quantiles
 from streamweave_lab.errors import GraphError, MissingExtraError
-from streamweave_lab.operators.windows.folds.quantiles import EXACT, Sketch
+from streamweave_lab.operators.windows.folds.quantiles import EXACT, QuantileSketch
 from streamweave_lab.state.codec import codec
 from streamweave_lab.testing import Drive
 from tests.messages import wording
@@ -47,11 +47,11 @@ def test_sessions_that_become_one_have_the_quantiles_of_all_their_items():
 def test_a_restored_sketch_has_the_same_results(n):
     dice = random.Random(3)
     fold = quantiles(float, 0.5)
-    kept, back, untouched = Sketch(), Sketch(), Sketch()
+    kept, back, untouched = QuantileSketch(), QuantileSketch(), QuantileSketch()
     for number in range(n + 2000):
         value = dice.random()
         if number == n:
-            back = Sketch.load(codec.decode(codec.encode(kept.save())))
+            back = QuantileSketch.load(codec.decode(codec.encode(kept.save())))
             kept.at((0.5,))  # to look changes nothing
         fold.step(kept, value)
         fold.step(untouched, value)
@@ -62,7 +62,7 @@ def test_a_restored_sketch_has_the_same_results(n):
 
 def test_a_merged_and_restored_sketch_has_the_same_results():
     fold, dice = quantiles(float, 0.5), random.Random(4)
-    halves, same = [Sketch(), Sketch()], [Sketch(), Sketch()]
+    halves, same = [QuantileSketch(), QuantileSketch()], [QuantileSketch(), QuantileSketch()]
     for number in range(4001):
         value = dice.random()
         fold.step(halves[number % 2], value)

@@ -16,7 +16,7 @@ from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS
 from streamweave_lab.cluster.dask import _SETTINGS
 from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.ops.deploy.kubernetes.cluster import _ANSWER_SECONDS, Cluster
+from streamweave_lab.ops.deploy.kubernetes.cluster import _ANSWER_SECONDS, ClusterSize
 from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests
 from streamweave_lab.status.metrics import FAMILIES
 from tests.messages import wording
@@ -30,12 +30,12 @@ IMAGE = "registry.example/plant:1.4.0"
 PAGE = Path(__file__).parents[4] / "docs/operate/kubernetes.md"
 
 
-def written(folder, cluster: Cluster | None = None, **times: float):
+def written(folder, cluster: ClusterSize | None = None, **times: float):
     """Return the manifests by the name of their file."""
     deployment = deployed(folder, **times)
     if cluster and cluster.standby:
         deployment = replace(deployment, on_term="suspend")
-    asked = Kubernetes(deployment, IMAGE, namespace="plants", cluster=cluster or Cluster())
+    asked = Kubernetes(deployment, IMAGE, namespace="plants", cluster=cluster or ClusterSize())
     return {name.removesuffix(".yaml"): yaml.safe_load(text) for name, text in manifests(asked).items()}
 
 
@@ -48,7 +48,7 @@ def environment_of(manifest):
     return {each["name"]: each.get("value", each.get("valueFrom")) for each in container["env"]}
 
 
-@pytest.mark.parametrize("cluster", [Cluster(), Cluster(workers=2, max_workers=2, shards=4, standby=True)])
+@pytest.mark.parametrize("cluster", [ClusterSize(), ClusterSize(workers=2, max_workers=2, shards=4, standby=True)])
 @pytest.mark.parametrize("version", ["1.32", "1.37"])
 def test_every_manifest_is_valid(tmp_path, version, cluster):
     for name, manifest in written(tmp_path, cluster, pre_stop=3).items():
@@ -57,7 +57,7 @@ def test_every_manifest_is_valid(tmp_path, version, cluster):
 
 @pytest.mark.parametrize("mounts", [{}, {"/home/streamweave": "pvc/models"}])
 def test_every_container_can_write_in_its_home(tmp_path, mounts):
-    files = manifests(Kubernetes(deployed(tmp_path), IMAGE, cluster=Cluster(), mounts=mounts))
+    files = manifests(Kubernetes(deployed(tmp_path), IMAGE, cluster=ClusterSize(), mounts=mounts))
     pods = [pod_of(yaml.safe_load(text)) for text in files.values() if "containers:" in text]
     assert len(pods) == 3
     for pod in pods:
@@ -69,7 +69,7 @@ def test_every_container_can_write_in_its_home(tmp_path, mounts):
 
 
 def test_a_standby_changes_only_what_kubernetes_lets_change(tmp_path):
-    one, two = written(tmp_path), written(tmp_path, Cluster(standby=True))
+    one, two = written(tmp_path), written(tmp_path, ClusterSize(standby=True))
     before, after = one.pop("statefulset")["spec"], two.pop("statefulset")["spec"]
     assert one == two
     changed = {name for name in before | after if before.get(name) != after.get(name)}
@@ -81,7 +81,7 @@ def test_a_standby_changes_only_what_kubernetes_lets_change(tmp_path):
 
 def test_a_standby_is_refused_if_sigterm_would_drain_the_run(tmp_path):
     with pytest.raises(ConfigError, match="--on-term"):
-        Kubernetes(replace(deployed(tmp_path), on_term="drain"), IMAGE, cluster=Cluster(standby=True))
+        Kubernetes(replace(deployed(tmp_path), on_term="drain"), IMAGE, cluster=ClusterSize(standby=True))
 
 
 def test_there_are_a_coordinator_a_scheduler_and_workers_and_no_volume(tmp_path):
@@ -157,7 +157,7 @@ def test_every_pod_has_time_to_end(tmp_path):
 
 
 def test_the_autoscaler_asks_for_metrics_of_the_graph_that_exist_and_that_the_adapter_is_given(tmp_path):
-    found = written(tmp_path, Cluster(workers=2, max_workers=12, target_backlog=500, target_lag=30))
+    found = written(tmp_path, ClusterSize(workers=2, max_workers=12, target_backlog=500, target_lag=30))
     scaler = found["worker-horizontalpodautoscaler"]["spec"]
     assert scaler["scaleTargetRef"]["name"] == found["worker-deployment"]["metadata"]["name"]
     assert "replicas" not in found["worker-deployment"]["spec"]
@@ -174,25 +174,25 @@ def test_the_autoscaler_asks_for_metrics_of_the_graph_that_exist_and_that_the_ad
 
 
 def test_a_target_of_0_leaves_its_metric_out_and_a_fixed_number_needs_no_autoscaler(tmp_path):
-    (metric,) = written(tmp_path, Cluster(target_backlog=0))["worker-horizontalpodautoscaler"]["spec"]["metrics"]
+    (metric,) = written(tmp_path, ClusterSize(target_backlog=0))["worker-horizontalpodautoscaler"]["spec"]["metrics"]
     assert metric["external"]["metric"]["name"] == "streamweave_progress_lag_seconds"
-    fixed = written(tmp_path, Cluster(workers=4, max_workers=4))
+    fixed = written(tmp_path, ClusterSize(workers=4, max_workers=4))
     assert "worker-horizontalpodautoscaler" not in fixed
     assert fixed["worker-deployment"]["spec"]["replicas"] == 4
 
 
 @pytest.mark.parametrize(("workers", "may_go"), [(1, 1), (2, 1), (3, 1), (5, 2), (9, 4)])
 def test_most_workers_stay_when_machines_are_drained(tmp_path, workers, may_go):
-    found = written(tmp_path, Cluster(workers=workers))
+    found = written(tmp_path, ClusterSize(workers=workers))
     assert found["worker-poddisruptionbudget"]["spec"]["maxUnavailable"] == may_go
 
 
 @pytest.mark.parametrize(
     ("cluster", "said"),
     [
-        (Cluster(workers=5, max_workers=4), wording("fewer workers at most than at least")),
-        (Cluster(max_workers=DEFAULT_SHARDS + 1), wording("more workers than shards")),
-        (Cluster(target_backlog=0, target_lag=0), wording("nothing says when to add workers")),
+        (ClusterSize(workers=5, max_workers=4), wording("fewer workers at most than at least")),
+        (ClusterSize(max_workers=DEFAULT_SHARDS + 1), wording("more workers than shards")),
+        (ClusterSize(target_backlog=0, target_lag=0), wording("nothing says when to add workers")),
     ],
 )
 def test_numbers_that_do_not_fit_together_are_refused(tmp_path, cluster, said):
@@ -201,15 +201,15 @@ def test_numbers_that_do_not_fit_together_are_refused(tmp_path, cluster, said):
 
 
 def test_every_shard_may_have_a_worker_of_its_own(tmp_path):
-    assert Kubernetes(deployed(tmp_path), IMAGE, cluster=Cluster(max_workers=DEFAULT_SHARDS))
-    assert Kubernetes(deployed(tmp_path), IMAGE, cluster=Cluster(max_workers=40, shards=40))
+    assert Kubernetes(deployed(tmp_path), IMAGE, cluster=ClusterSize(max_workers=DEFAULT_SHARDS))
+    assert Kubernetes(deployed(tmp_path), IMAGE, cluster=ClusterSize(max_workers=40, shards=40))
 
 
 def test_the_coordinator_has_time_to_hear_from_all_workers(tmp_path):
     assert _ANSWER_SECONDS > MARGIN_SECONDS
-    assert Kubernetes(deployed(tmp_path, checkpoint=_ANSWER_SECONDS), IMAGE, cluster=Cluster())
+    assert Kubernetes(deployed(tmp_path, checkpoint=_ANSWER_SECONDS), IMAGE, cluster=ClusterSize())
     with pytest.raises(ConfigError, match=wording("a checkpoint timeout that is too short for workers")):
-        Kubernetes(deployed(tmp_path, checkpoint=_ANSWER_SECONDS - 1), IMAGE, cluster=Cluster())
+        Kubernetes(deployed(tmp_path, checkpoint=_ANSWER_SECONDS - 1), IMAGE, cluster=ClusterSize())
 
 
 @pytest.mark.parametrize(
@@ -218,10 +218,10 @@ def test_the_coordinator_has_time_to_hear_from_all_workers(tmp_path):
 )
 def test_a_file_is_refused_because_workers_could_not_import_it(tmp_path, target, write):
     with pytest.raises(ConfigError, match=f"write {write}$"):
-        Kubernetes(replace(deployed(tmp_path), target=target), IMAGE, cluster=Cluster())
+        Kubernetes(replace(deployed(tmp_path), target=target), IMAGE, cluster=ClusterSize())
 
 
 def test_a_sink_that_writes_a_file_has_a_note(tmp_path):
     own = replace(deployed(tmp_path), sink_files={"rows": Path("/var/lib/streamweave/rows.jsonl")})
     assert list(Kubernetes(own, IMAGE).notes()) == []
-    assert list(Kubernetes(own, IMAGE, cluster=Cluster()).notes()) == [wording("a file in a worker's pod")]
+    assert list(Kubernetes(own, IMAGE, cluster=ClusterSize()).notes()) == [wording("a file in a worker's pod")]

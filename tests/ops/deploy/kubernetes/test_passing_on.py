@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.ops.deploy.kubernetes.cluster import Cluster
+from streamweave_lab.ops.deploy.kubernetes.cluster import ClusterSize
 from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests
 from tests.ops.deploy.deployed import deployed
 
@@ -20,8 +20,8 @@ MOUNTS = {"/certs": "secret/kafka-tls", "/data": "pvc/sales"}
     [
         ("statefulset", {}),
         ("job", {"job": True}),
-        ("statefulset", {"cluster": Cluster()}),
-        ("worker-deployment", {"cluster": Cluster()}),
+        ("statefulset", {"cluster": ClusterSize()}),
+        ("worker-deployment", {"cluster": ClusterSize()}),
     ],
 )
 def test_each_pod_that_runs_the_graph_gets_its_variables_and_volumes(tmp_path, file, how):
@@ -60,5 +60,5 @@ def test_a_mount_that_cannot_work_is_refused(tmp_path, mount):
 def test_a_cluster_needs_a_bundle_with_its_extras(tmp_path):
     deployment = replace(deployed(tmp_path), bundle=tmp_path, extras=("cluster",))
     with pytest.raises(ConfigError, match="--extra cluster --extra postgres"):
-        Kubernetes(deployment, IMAGE, cluster=Cluster())
-    assert Kubernetes(replace(deployment, extras=("cluster", "postgres")), IMAGE, cluster=Cluster())
+        Kubernetes(deployment, IMAGE, cluster=ClusterSize())
+    assert Kubernetes(replace(deployment, extras=("cluster", "postgres")), IMAGE, cluster=ClusterSize())

@@ -6,7 +6,7 @@ import { joined, naming, type Words, type Writer } from "../../parts/names.js";
 import { icon } from "../../parts/tones.js";
 import { sentenceOf } from "../../run/findings.js";
 import type { Link } from "../../run/link.js";
-import type { Incident } from "../../run/messages.js";
+import type { ConsoleIncident } from "../../run/messages.js";
 import type { Store } from "../../run/store.js";
 import { failureOf } from "../failure.js";
 import { muteControl } from "./mute.js";
@@ -40,7 +40,7 @@ const BELOW: Record<string, string> = {
   "slow checkpoint": "Checkpoints",
 };
 
-function evidenceOf({ cause, limit, node }: Incident): Evidence {
+function evidenceOf({ cause, limit, node }: ConsoleIncident): Evidence {
   const below = BELOW[limit ?? ""] ?? BELOW[cause];
   if (below) return { label: `Show the ${below.toLowerCase()}`, tab: below };
   if (node === null) return { label: "Show the history", tab: "History" };
@@ -51,7 +51,7 @@ function evidenceOf({ cause, limit, node }: Incident): Evidence {
 /** A button that some incidents have. */
 export interface Remedy {
   element: HTMLElement;
-  show(incident: Incident): void;
+  show(incident: ConsoleIncident): void;
 }
 
 export function incidentLine(
@@ -62,7 +62,7 @@ export function incidentLine(
   remedies: Remedy[],
 ) {
   const { store } = link;
-  let shown: Incident;
+  let shown: ConsoleIncident;
   const [sign, said, facts] = [icon(), h("span"), h("span", { class: "sw-soft" })];
   const effects = h("p", { class: "sw-effects" });
   const more = h("button", { type: "button", class: "sw-incident-more", "data-do": "more-incidents", onclick: toggle });
@@ -81,7 +81,7 @@ export function incidentLine(
     mute.form,
   );
   /** `folded` is the label of the button that unfolds the list, which only the first line has. */
-  const show = (incident: Incident, isOpen: boolean, folded: string | null) => {
+  const show = (incident: ConsoleIncident, isOpen: boolean, folded: string | null) => {
     shown = incident;
     const { tone, node } = incident;
     const isInPanel = tone === "failed" && failureOf(store); // the panel below has the item and the error
@@ -101,7 +101,7 @@ export function incidentLine(
   return { element, show };
 }
 
-function factsOf(store: Store, { severity, node, began, ended, after, muted, runbook }: Incident): Words {
+function factsOf(store: Store, { severity, node, began, ended, after, muted, runbook }: ConsoleIncident): Words {
   const today = dated(store.last?.wall ?? began).slice(0, 10);
   const time = (at: number) => (dated(at).startsWith(today) ? clock(at) : dated(at));
   const kind = severity === "change" ? "A change" : "Trouble";

@@ -10,7 +10,7 @@ import { RepairDialogs } from "../../repair/dialogs.js";
 import { setAsideButton } from "../../repair/set_aside.js";
 import { lettersButton } from "../../repair/waiting.js";
 import type { Link } from "../../run/link.js";
-import type { Incident } from "../../run/messages.js";
+import type { ConsoleIncident } from "../../run/messages.js";
 import { failureOf } from "../failure.js";
 import { type Evidence, incidentLine } from "./line.js";
 
@@ -70,7 +70,7 @@ export function incidentList(link: Link, selection: Selection, showPlace: (name:
   return { element: h("div", {}, element, dialogs.place), update };
 }
 
-function foldedText({ effects }: Incident, others: Incident[]): string {
+function foldedText({ effects }: ConsoleIncident, others: ConsoleIncident[]): string {
   // The pill does not count changes, so they are named apart.
   const changes = others.filter(({ tone }) => tone === "change").length;
   const parts = [others.length > changes && `${others.length - changes} more`, changes && counted(changes, "change")];

@@ -2,7 +2,7 @@
 
 import { button, h, setAttribute, setText, setVisible } from "../../parts/dom.js";
 import type { Link } from "../../run/link.js";
-import type { Fields, Incident } from "../../run/messages.js";
+import type { ConsoleIncident, Fields } from "../../run/messages.js";
 
 const LONGEST_REASON = 500; // as in jupyter/panels/changing.py
 const CHOICES: [label: string, name: string, fields: Fields][] = [
@@ -12,7 +12,7 @@ const CHOICES: [label: string, name: string, fields: Fields][] = [
 ];
 
 export function muteControl(link: Link) {
-  let shown: Incident;
+  let shown: ConsoleIncident;
   let isOpen = false;
   const refusal = h("p", { class: "sw-warning", "data-trouble": true, role: "alert", hidden: true });
   const why = h("input", { class: "sw-input", "aria-label": "Reason", placeholder: "Why?", maxlength: LONGEST_REASON });
@@ -35,7 +35,7 @@ export function muteControl(link: Link) {
     button(label, name, () => ask("mute", { ...fields, why: why.value })),
   );
   const row = h("div", { role: "group", "aria-label": "Mute" }, why, ...choices);
-  const show = (incident: Incident) => {
+  const show = (incident: ConsoleIncident) => {
     shown = incident;
     const { canMute, ended, gone, moment } = link.store;
     const isPresent = !ended && !gone && moment === null && incident.ended === null && !link.store.unheard();

@@ -28,7 +28,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
-from streamweave_lab.graph.on_columns import GivesColumns, Wanted
+from streamweave_lab.graph.on_columns import GivesColumns, WantedColumns
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.files.read.columnar.files import ColumnarFile
@@ -86,7 +86,7 @@ class _ColumnarSource(RecordSource, GivesColumns):
         """Open a file in the format of the subclass. `stop` is set when the source is closed."""
         raise NotImplementedError
 
-    def _why_rows(self, wanted: Wanted) -> str | None:
+    def _why_rows(self, wanted: WantedColumns) -> str | None:
         """Return why this source must send rows although the graph wants columns; None if it can send columns."""
         return None if self.types is None else "types= makes an object of each row"
 

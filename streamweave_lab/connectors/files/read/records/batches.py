@@ -1,8 +1,8 @@
 """Records: a batch of consecutive records, as the parsers of Parquet, Arrow, XLSX and JSON array files yield it.
 
 Each record has a checksum. A checkpoint saves that of the last record that was sent, and a resumed run compares it, to
-notice a file that has been replaced. A record that cannot become an item stays in its batch as a `Refused`, which later
-leaves the source by the port `error`.
+notice a file that has been replaced. A record that cannot become an item stays in its batch as an `UndecodedInput`,
+which later leaves the source by the port `error`.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ import zlib
 from collections.abc import Callable, Mapping, Sequence
 from typing import IO, Any, NamedTuple
 
-from streamweave_lab.connector_base.splits.split import Refused
+from streamweave_lab.connector_base.splits.split import UndecodedInput
 from streamweave_lab.connectors.files.compression import CHUNK_BYTES
 
 
-def bad_record(raw: Any, reason: str) -> Refused:
+def bad_record(raw: Any, reason: str) -> UndecodedInput:
     """Return the stand-in for a record that could not become an item."""
-    return Refused(raw, ValueError(reason))
+    return UndecodedInput(raw, ValueError(reason))
 
 
 class Repeated(Sequence[int]):
@@ -73,7 +73,7 @@ def with_types(records: Records, convert: Callable[[Any], Any] | None, place: st
     if convert is not None:
         for index, item in enumerate(records.items):
             try:
-                records.items[index] = item if type(item) is Refused else convert(item)
+                records.items[index] = item if type(item) is UndecodedInput else convert(item)
             except ValueError as error:
                 records.items[index] = bad_record(item, f"{place} {records.first + index + 1}: {error}")
     return records

@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connector_base.own_thread import OwnThread
-from streamweave_lab.connector_base.splits.split import Refused, Split, Steps
+from streamweave_lab.connector_base.splits.split import Split, Steps, UndecodedInput
 from streamweave_lab.connectors.files import file_set
 from streamweave_lab.connectors.files.compression import CutOffError
 from streamweave_lab.connectors.files.input_size import InputSize
@@ -431,7 +431,7 @@ class RecordReader(Reader):
         for batch in result.batches:
             if items := batch.items:
                 is_list = isinstance(items, list)
-                has_refused = is_list and Refused in map(type, items)
+                has_refused = is_list and UndecodedInput in map(type, items)
                 tracked.split.put(items, (tracked.progress, batch.first, batch.checksums), has_refused=has_refused)
                 tracked.progress = Progress(batch.first + len(items), batch.checksums[len(items) - 1])
                 self._detected = dict(batch.detected)

@@ -6,11 +6,11 @@ from typing import Any
 
 from pydantic import model_validator
 
-from streamweave_lab.connector_base.server import Server
+from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.extras import needing
 
 
-class PostgresServer(Server):
+class PostgresServer(ServerSettings):
     """PostgreSQL 13 or later. The address is like postgresql://user@host:5432/database, with any options of libpq."""
 
     @model_validator(mode="before")

@@ -47,14 +47,14 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner
 
 
-class _Runs(NamedTuple):
+class _WatermarkRuns(NamedTuple):
     """The watermarks before some items, run-length encoded."""
 
     pairs: list[tuple[float, int]]
     """Watermarks, each with the number of items in a row that came behind it."""
 
 
-class Way(NamedTuple):
+class SourcePath(NamedTuple):
     """The path by which items come from the sources to one input of a node."""
 
     source: StampingRunner | None
@@ -101,7 +101,7 @@ class Gauge(Watcher):
         """What those histograms say about the present lags; None until a lag changes during the run."""
         self._is_mixed = is_mixed
         """Whether streams meet on the way, so that timing has a part in which items are late."""
-        self.ways: dict[Channel, Way] = {}
+        self.ways: dict[Channel, SourcePath] = {}
         """The inputs whose items are measured here. The others come from shards, which have measured them."""
         self.write: Callable[[str, Any], str] | None = None
         """Returns the redacted text of an item at a port. While this is None, no samples are kept."""
@@ -251,7 +251,7 @@ class Gauge(Watcher):
 
     # The watermark before each item
 
-    def _measure(self, way: Way, times: Sequence[float]) -> None:
+    def _measure(self, way: SourcePath, times: Sequence[float]) -> None:
         """Add late items to the histogram. With several sources, also note which of them need the greater lag."""
         if self._stands(self._runner.reading):
             # The present lag would have kept the items that were not behind its own watermark.
@@ -274,7 +274,7 @@ class Gauge(Watcher):
         until = max((trail.stands_at for trail in self.ways[channel].trails.values()), default=self._may_stand_until)
         return -inf < channel.watermark <= until and self._runner.frontier <= until
 
-    def _measure_by_own_watermarks(self, way: Way, times: Sequence[float]) -> list[float]:
+    def _measure_by_own_watermarks(self, way: SourcePath, times: Sequence[float]) -> list[float]:
         """Measure items against the watermarks of their sources. Return those whose source is not known.
 
         A merged watermark is the earliest of all, so it says too little about the lag that one source needs. One that
@@ -309,7 +309,7 @@ class Gauge(Watcher):
                 # A new dict, because other threads read the old one.
                 self._steps_of = {**self._steps_of, source: tuple(sorted(steps.union(known)))}
 
-    def _add_to_histogram(self, way: Way, times: Sequence[float], watermarks: list[float] | None = None) -> None:
+    def _add_to_histogram(self, way: SourcePath, times: Sequence[float], watermarks: list[float] | None = None) -> None:
         """Count late items. `watermarks` has the watermark before each, if the caller knows them."""
         try:
             if type(times) is list:
@@ -320,8 +320,8 @@ class Gauge(Watcher):
         except (ValueError, ArithmeticError):  # a time so large that it has no window
             self._counts[-1] += len(times)
 
-    def _watermarks(self, way: Way, times: Any, latest: float) -> Any:
-        """Return the watermarks before these late items: one number for all, one for each, or `_Runs`.
+    def _watermarks(self, way: SourcePath, times: Any, latest: float) -> Any:
+        """Return the watermarks before these late items: one number for all, one for each, or `_WatermarkRuns`.
 
         They are never earlier than the true ones. `latest` is the highest of `times`.
         """
@@ -354,7 +354,7 @@ class Gauge(Watcher):
         return core.grid.at(last_end_number + 1)
 
     def _watermarks_in_batch(
-        self, way: Way, batch: SentBatch, lag: float, times: Sequence[float], latest: float
+        self, way: SourcePath, batch: SentBatch, lag: float, times: Sequence[float], latest: float
     ) -> Any:
         """Return the watermarks before late items that all come from this batch of the source."""
         # Items can be found quickly by position if no node on the way has dropped any; otherwise by their times.
@@ -376,7 +376,7 @@ class Gauge(Watcher):
             and start >= 0
             and (runs := watermarks_by_position(batch, lag, start, latest, len(times))) is not None
         ):
-            return _Runs(runs)
+            return _WatermarkRuns(runs)
         before = watermarks_by_time(batch, lag, latest)
         return [before.get(time, batch.before) for time in times]
 
@@ -397,18 +397,18 @@ class Gauge(Watcher):
 
     # The histogram
 
-    def _count(self, times: list[float], latest: float, watermarks: float | list[float] | _Runs) -> None:
+    def _count(self, times: list[float], latest: float, watermarks: float | list[float] | _WatermarkRuns) -> None:
         """Add each item to the bucket for the distance from the closing of its window to its watermark."""
         counts, margin = self._counts, _margin(latest)
-        if not isinstance(watermarks, list | _Runs):
-            watermarks = _Runs([(watermarks, len(times))])
+        if not isinstance(watermarks, list | _WatermarkRuns):
+            watermarks = _WatermarkRuns([(watermarks, len(times))])
         closes, until = self._rule.closes(min(times))
         if latest < until:  # all items belong to one window
-            pairs = watermarks.pairs if isinstance(watermarks, _Runs) else zip(watermarks, repeat(1))
+            pairs = watermarks.pairs if isinstance(watermarks, _WatermarkRuns) else zip(watermarks, repeat(1))
             for watermark, count in pairs:
                 counts[bisect_right(STEPS, watermark - closes + margin)] += count
             return
-        if isinstance(watermarks, _Runs):
+        if isinstance(watermarks, _WatermarkRuns):
             watermarks = list(chain.from_iterable(starmap(repeat, watermarks.pairs)))
         for time, watermark in sorted(zip(times, watermarks, strict=True)):
             if time >= until:

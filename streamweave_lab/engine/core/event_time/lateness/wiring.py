@@ -1,8 +1,9 @@
 """Set a run up to measure how late its items come. The core calls `put_gauges` once, before the run starts.
 
 Each node that can find items late, such as a window, gets a `Gauge`, which keeps the histogram. For each input the
-gauge gets a `Way`: from which sources the items come, and what happens to them in between. Those sources get a `Trail`,
-in which they remember the event times that they have sent. A SetTime counts as the source of the items after it.
+gauge gets a `SourcePath`: from which sources the items come, and what happens to them in between. Those sources get a
+`Trail`, in which they remember the event times that they have sent. A SetTime counts as the source of the items after
+it.
 
 In a cluster, items that travel to another shard (another copy of the graph) are measured before they leave, because
 only there are their sources known.
@@ -18,7 +19,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge, Way
+from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge, SourcePath
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.graph.walks import Upstream, edges_from_origins, upstream_of
@@ -58,8 +59,8 @@ def _is_from_shards(runner: NodeRunner) -> bool:
     return isinstance(runner, StampingRunner) and runner.source.gives_marks
 
 
-def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: bool) -> Way:
-    """Follow a channel upstream to its source. `Way(None)` stands for items whose source or event times are unknown.
+def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: bool) -> SourcePath:
+    """Follow a channel upstream to its source. `SourcePath(None)` stands for unknown sources or event times.
 
     `by_time_alone` says that nothing but an item's time decides whether it is late.
     """
@@ -72,29 +73,29 @@ def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: b
         channel = sender.ins[0]
         ports.append(channel.source)
     if _is_from_shards(sender) or sender.source.time is None:
-        return Way(None)
+        return SourcePath(None)
     # A node `keeps_times` if each item leaves it at once or not at all, and with the event time with which it came.
     is_direct = all(each.node.keeps_times for each in between)
     never_adds_items = not any(each.facts.multiplies for each in between)
     uses_main_ports = all(port.endswith(".out") for port in ports)
     # If all this holds, the gauge can find an item in the source's batch by its position.
     keeps_positions = is_direct and never_adds_items and uses_main_ports and by_time_alone
-    return Way(sender, tuple(between), is_direct, keeps_positions)
+    return SourcePath(sender, tuple(between), is_direct, keeps_positions)
 
 
-def _merged_way(walked: list[NodeRunner]) -> Way:
+def _merged_way(walked: list[NodeRunner]) -> SourcePath:
     """Return the way for items from several inputs. `walked` has the nodes walked so far; its final one merges them."""
     core = walked[-1].core
     names = {edge.source.node.name for edge in edges_from_origins(core.graph, walked[-1].node.name)}
     before = [*walked, *(runner for runner in core.runners if runner.node.name in names)]
     sources = tuple(each for each in before if isinstance(each, StampingRunner))
     if any(_is_from_shards(each) or each.source.time is None for each in sources):
-        return Way(None)
+        return SourcePath(None)
     keeps_times = len(sources) > 1 and all(each in sources or each.node.keeps_times for each in before)
-    return Way(None, merged=sources, keeps_times=keeps_times)
+    return SourcePath(None, merged=sources, keeps_times=keeps_times)
 
 
-def _attach_trails(way: Way, reader: Channel) -> None:
+def _attach_trails(way: SourcePath, reader: Channel) -> None:
     """Have the sources of a way remember their batches until the channel `reader` has got their watermarks."""
     for source in way.traced:
         trail = source.keep_trail()

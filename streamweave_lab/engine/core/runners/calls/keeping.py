@@ -12,7 +12,7 @@ from typing import Any
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import Turns
-from streamweave_lab.engine.core.runners.async_node import AsyncRunner, _Slot
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner, _AsyncSlot
 from streamweave_lab.engine.core.runners.calls.kept_results import KeptResults, Key, Result, key_of, result_of, value_of
 from streamweave_lab.engine.core.snapshots.unread import PASSED, RESULTS, waiting_items
 from streamweave_lab.errors import StateError
@@ -34,7 +34,7 @@ class KeepingRunner(AsyncRunner):
         self._next_number = 0
         self._end_of_restored = 0
         """The number up to which its items may be those that waited in the state from which the run has resumed."""
-        self._noted_items: dict[_Slot, Key] = {}
+        self._noted_items: dict[_AsyncSlot, Key] = {}
         """The items whose results will be noted, as they were before their first call."""
         self.may_go_back = False
         """Whether a resume can bring items again that have left the node."""
@@ -81,14 +81,14 @@ class KeepingRunner(AsyncRunner):
         elif usable:
             self.tell("call.results_kept", message, "info")
 
-    def _without_kept_results(self, slots: list[_Slot]) -> list[_Slot]:
+    def _without_kept_results(self, slots: list[_AsyncSlot]) -> list[_AsyncSlot]:
         """Number the items that have arrived, give them their kept results, and return those that need a call."""
         for number, slot in enumerate(slots, self._next_number):
             slot.position = number
         self._next_number += len(slots)
         return [slot for slot in slots if not self._serve(slot)] if self._kept.unused else slots
 
-    def _serve(self, slot: _Slot) -> bool:
+    def _serve(self, slot: _AsyncSlot) -> bool:
         node, key = self.node, key_of(slot.item)
         if (result := self._kept.take(key)) is None:
             return False
@@ -109,13 +109,13 @@ class KeepingRunner(AsyncRunner):
 
     # Noting and saving results
 
-    def _note_items(self, slots: list[_Slot]) -> bool:
+    def _note_items(self, slots: list[_AsyncSlot]) -> bool:
         """Note the items of a first attempt, which may change them. Return whether their results will be noted."""
         if is_noted := self.may_go_back and self._kept.has_room():
             self._noted_items.update((slot, key_of(slot.item)) for slot in slots)
         return is_noted
 
-    def _note_outcomes(self, slots: list[_Slot]) -> None:
+    def _note_outcomes(self, slots: list[_AsyncSlot]) -> None:
         """Note the results of these items now, because later nodes may change them."""
         for slot in slots:
             if (key := self._noted_items.pop(slot, None)) is not None and slot.error is None:
@@ -142,7 +142,7 @@ class KeepingRunner(AsyncRunner):
         """Return the results of the items in the node."""
         return self._marks_with(self.slots)
 
-    def _marks_with(self, waiting: Iterable[_Slot]) -> dict[str, Any]:
+    def _marks_with(self, waiting: Iterable[_AsyncSlot]) -> dict[str, Any]:
         """Return the marks for a snapshot that has these items as unread input."""
         results = [*self._results_of(waiting), *([] if self.is_complete else self._kept.all_unused(self._next_number))]
         return {PASSED: self._passed, RESULTS: [*map(tuple, results)]}
@@ -164,7 +164,7 @@ class KeepingRunner(AsyncRunner):
         """Free the results, because the run has ended."""
         self._kept = KeptResults()
 
-    def _results_of(self, slots: Iterable[_Slot]) -> Iterable[Result]:
+    def _results_of(self, slots: Iterable[_AsyncSlot]) -> Iterable[Result]:
         finished = [slot for slot in slots if slot.done and slot.mark is None and slot.error is None]
         originals = self.originals() if finished else {}
         for slot in finished:

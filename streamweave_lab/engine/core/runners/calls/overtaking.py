@@ -13,7 +13,7 @@ from types import MappingProxyType
 from typing import Any
 
 from streamweave_lab.engine.core.channel import Channel
-from streamweave_lab.engine.core.runners.async_node import _Slot
+from streamweave_lab.engine.core.runners.async_node import _AsyncSlot
 from streamweave_lab.engine.core.runners.calls.keeping import KeepingRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.snapshots.unread import UNREAD, entry_of, items_in, with_originals
@@ -46,7 +46,7 @@ class OvertakingRunner(KeepingRunner):
         if not (isinstance(mark, Barrier) and self.slots and self._inputs_before_barrier() - {channel}):
             super().mark(channel, mark)
         elif mark.last:
-            self._append_mark(_Slot(None, None, (channel, mark)))
+            self._append_mark(_AsyncSlot(None, None, (channel, mark)))
         else:  # this only holds the input
             NodeRunner.mark(self, channel, mark)
 
@@ -125,7 +125,7 @@ class OvertakingRunner(KeepingRunner):
         snapshots = self.core.final_snapshots if barrier.last else self.core.newest_snapshots
         snapshots[self.node.name].marks.update(marks)
 
-    def _as_unread(self, slots: list[_Slot]) -> dict[str, list[Any]]:
+    def _as_unread(self, slots: list[_AsyncSlot]) -> dict[str, list[Any]]:
         originals = self.originals()
         waiting = (slot.mark or (slot.channel, self._batch_of(slot)) for slot in slots)
         return grouped(

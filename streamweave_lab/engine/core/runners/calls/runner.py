@@ -15,8 +15,8 @@ from math import ceil, inf
 from typing import Any
 
 from streamweave_lab.config.tuning import Arguments
-from streamweave_lab.engine.core.interfaces import Timer, Turns
-from streamweave_lab.engine.core.runners.async_node import _Slot
+from streamweave_lab.engine.core.interfaces import ScheduledCall, Turns
+from streamweave_lab.engine.core.runners.async_node import _AsyncSlot
 from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
 from streamweave_lab.engine.core.runners.calls.overtaking import OvertakingRunner
 from streamweave_lab.engine.core.runners.node import _TICK
@@ -41,12 +41,12 @@ _LONG_WAIT_SECONDS = 5.0
 """A checkpoint does not wait for an attempt that is further away."""
 
 
-class _Attempt(_Slot):
+class _Attempt(_AsyncSlot):
     """One call for the items of some slots. Its `item` and its `result` are lists."""
 
     __slots__ = ("members", "number")
 
-    def __init__(self, members: list[_Slot], number: int) -> None:
+    def __init__(self, members: list[_AsyncSlot], number: int) -> None:
         super().__init__([slot.item for slot in members], members[0].time)
         self.members = members
         self.number = number
@@ -68,7 +68,7 @@ class CallRunner(OvertakingRunner):
     def __init__(self, core: Turns, index: int, node: Call[Any, Any]) -> None:
         super().__init__(core, index, node)
         self.caller = Caller(node)
-        self._queued: deque[_Slot] = deque()
+        self._queued: deque[_AsyncSlot] = deque()
         self._begun: dict[_Attempt, None] = {}
         """The attempts that the workers have, the oldest first."""
         really_sleep_during(self._begun)
@@ -78,7 +78,7 @@ class CallRunner(OvertakingRunner):
         self._may_repeat = node._attempts > 1 or node._splits_batches
         self._keeps_originals = self._may_repeat
         self._pace: Pacing | None = None
-        self._costs: dict[_Slot, Costs] = {}
+        self._costs: dict[_AsyncSlot, Costs] = {}
         self._serial = count()
         self._longest_announced = 0.0
         self._away_until = -inf
@@ -93,7 +93,7 @@ class CallRunner(OvertakingRunner):
         """When all workers last had a call, and when a free one last waited for the rate."""
         self._batch_due: float | None = None
         """When the queued items leave, although they do not fill a batch."""
-        self._timer: Timer | None = None
+        self._timer: ScheduledCall | None = None
         self.tuned({"rate": node.rate})
 
     # What the engine asks
@@ -219,7 +219,7 @@ class CallRunner(OvertakingRunner):
 
     # Beginning calls
 
-    def _give_to_workers(self, slots: list[_Slot]) -> None:
+    def _give_to_workers(self, slots: list[_AsyncSlot]) -> None:
         slots = self._without_kept_results(slots)
         if self._pace is not None and self.node._shared_rates:
             slots = [slot for slot in slots if self._note_costs(self._pace, slot)]
@@ -227,7 +227,7 @@ class CallRunner(OvertakingRunner):
         self._unfinished += len(slots)
         self._begin_calls()
 
-    def _note_costs(self, pace: Pacing, slot: _Slot) -> bool:
+    def _note_costs(self, pace: Pacing, slot: _AsyncSlot) -> bool:
         """Note what an item costs, or refuse it. Return whether it gets a call."""
         try:
             self._costs[slot] = pace.costs_of(slot.item)
@@ -236,7 +236,7 @@ class CallRunner(OvertakingRunner):
             slot.done = True
         return not slot.done
 
-    def _append_mark(self, slot: _Slot) -> None:
+    def _append_mark(self, slot: _AsyncSlot) -> None:
         super()._append_mark(slot)
         if self._waits_for_barrier:  # no further item will fill the batch
             self._begin_calls()

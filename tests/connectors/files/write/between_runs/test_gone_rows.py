@@ -7,7 +7,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.connector_base.driver.handover import handed_over
 from streamweave_lab.errors import RunFailedError, StateError
-from streamweave_lab.state.committing import Link
+from streamweave_lab.state.committing import CommitLink
 from streamweave_lab.state.outages import Outage
 from streamweave_lab.status.losses import Loss
 from streamweave_lab.testing import Drive
@@ -219,7 +219,7 @@ def test_the_rows_that_still_wait_in_spools_are_not_counted_as_gone(job):
 @pytest.mark.parametrize("kind", ["one file"])
 def test_a_shard_misses_the_only_file_that_it_has_finished(job):
     worker = OnWorker(job.sink())
-    worker.node._link = Link(list, list, Outage("sink", "out", str, print), True, 1.0, print)
+    worker.node._link = CommitLink(list, list, Outage("sink", "out", str, print), True, 1.0, print)
     worker.commit([{"n": 1, "day": "d0"}])
     worker.node.finished()
     worker.commit()

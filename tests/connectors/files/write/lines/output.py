@@ -10,7 +10,7 @@ from contextlib import suppress
 from streamweave_lab.connectors import JSONLinesFile
 from streamweave_lab.connectors.files.write.growing_file import check_free
 from streamweave_lab.errors import StateError
-from streamweave_lab.state.committing import Link
+from streamweave_lab.state.committing import CommitLink
 from streamweave_lab.state.outages import Outage
 from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing import Drive
@@ -111,7 +111,7 @@ class Output:
 
     def _link(self, has_store):
         outage = Outage("sink", "rows", str, _nothing)
-        return Link(_nothing, _nothing, outage, has_store, 1.0, _nothing, lambda: self.has_savepoints)
+        return CommitLink(_nothing, _nothing, outage, has_store, 1.0, _nothing, lambda: self.has_savepoints)
 
     # --- Files ---
 
