@@ -19,7 +19,7 @@ from pathlib import Path
 
 OLDEST_PYTHON = (3, 11)
 ROOT = Path(__file__).resolve().parent
-DECLARATIONS = (ROOT / "pyproject.toml", ROOT / "streamweave_lab" / "installation.py")
+DECLARATIONS = (ROOT / "pyproject.toml", ROOT / "streamweave_lab" / "helpers" / "installation.py")
 INTERRUPTED = 130
 
 

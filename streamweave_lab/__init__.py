@@ -25,7 +25,6 @@ from typing import TYPE_CHECKING, Any, cast
 from streamweave_lab import connectors, errors, operators
 from streamweave_lab.config.model import Config, live
 from streamweave_lab.config.strict import Strict
-from streamweave_lab.extras import optional as _optional
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.changes.row_change import RowChange
 from streamweave_lab.graph.checks.familiar_names import hint_for
@@ -40,9 +39,10 @@ from streamweave_lab.graph.port import In, Out
 from streamweave_lab.graph.quiet import Quiet
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.graph.supervision import Supervision
-from streamweave_lab.installation import VERSION as _VERSION
-from streamweave_lab.tracebacks.hooks import shorten_tracebacks as _shorten_tracebacks
-from streamweave_lab.tracebacks.script_end import watch_script_end as _watch_script_end
+from streamweave_lab.helpers.extras import optional as _optional
+from streamweave_lab.helpers.installation import VERSION as _VERSION
+from streamweave_lab.helpers.tracebacks.hooks import shorten_tracebacks as _shorten_tracebacks
+from streamweave_lab.helpers.tracebacks.script_end import watch_script_end as _watch_script_end
 
 with _optional("short tracebacks"):
     _shorten_tracebacks()
@@ -53,7 +53,6 @@ if TYPE_CHECKING:
     import os
 
     from streamweave_lab import testing, widgets
-    from streamweave_lab.actor import acting
     from streamweave_lab.connector_base.destination import Destination, Gone, Pending, Written
     from streamweave_lab.connector_base.destination_sink import DestinationSink
     from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
@@ -62,8 +61,9 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.protocol import BasicRun, Run
     from streamweave_lab.engine.queue import Queue
     from streamweave_lab.engine.registry import runs
-    from streamweave_lab.engine.resuming.rehearsal import Rehearsal
+    from streamweave_lab.engine.resuming.trials.rehearsal import Rehearsal
     from streamweave_lab.engine.tracing.trace import Trace
+    from streamweave_lab.helpers.actor import acting
     from streamweave_lab.http.client.remote_run import RemoteRun
     from streamweave_lab.http.server.mounted import Endpoints
     from streamweave_lab.jupyter.opened_record import OpenedRecord
@@ -323,7 +323,7 @@ _MODULES_OF_LAZY_NAMES = {
     "Trace": "streamweave_lab.engine.tracing.trace",
     "Gone": "streamweave_lab.connector_base.destination",
     "Written": "streamweave_lab.connector_base.destination",
-    "acting": "streamweave_lab.actor",
+    "acting": "streamweave_lab.helpers.actor",
     "read_record": "streamweave_lab.recording.reading",
     "runs": "streamweave_lab.engine.registry",
 }
@@ -508,13 +508,13 @@ def rehearse(
 
 def load_ipython_extension(ipython: Any) -> None:
     """Add the `%weave` magic, and end runs properly when the kernel shuts down. Called by `%load_ext`."""
-    from streamweave_lab.views.display import load_extension
+    from streamweave_lab.to_jupyter.display import load_extension
 
     load_extension(ipython)
 
 
 def unload_ipython_extension(ipython: Any) -> None:
     """Undo `load_ipython_extension`. Called by `%unload_ext`."""
-    from streamweave_lab.views.display import unload_extension
+    from streamweave_lab.to_jupyter.display import unload_extension
 
     unload_extension(ipython)

@@ -13,9 +13,9 @@ import sys
 from pathlib import PurePath
 from typing import Literal
 
-from streamweave_lab.installation import extra_command
-from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.showing import WithRemedy, show, show_error
+from streamweave_lab.helpers.installation import extra_command
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.showing import WithRemedy, show, show_error
 
 ProblemCode = Literal[
     "away",

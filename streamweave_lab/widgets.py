@@ -5,8 +5,8 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.extras import needing
-from streamweave_lab.showing import did_you_mean
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import did_you_mean
 
 if TYPE_CHECKING:
     from streamweave_lab.jupyter.widgets.kinds import (

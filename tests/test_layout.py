@@ -2,6 +2,7 @@
 
 import ast
 import re
+import tomllib
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,6 +14,19 @@ import streamweave_lab
 PACKAGE = Path(streamweave_lab.__file__).parent
 FOLDERS = sorted(path.parent for path in PACKAGE.rglob("__init__.py"))
 MOST_FILES = 20
+PUBLIC = {"__init__.py", "connectors", "errors.py", "examples", "operators", "runbooks", "testing", "widgets.py"}
+
+
+def test_the_top_of_the_package_has_at_most_20_entries_besides_its_public_modules() -> None:
+    entries = {path.name for path in PACKAGE.iterdir()} - PUBLIC - {"__pycache__"}
+    assert len(entries) <= MOST_FILES, sorted(entries)
+
+
+def test_at_most_three_imports_go_up_the_layers() -> None:
+    settings = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text(encoding="utf-8"))
+    layers, *_ = settings["tool"]["importlinter"]["contracts"]
+    assert layers["exhaustive"]
+    assert len(layers["ignored_imports"]) <= 3
 
 
 def test_no_folder_has_more_than_20_files_besides_its_init() -> None:

@@ -47,8 +47,8 @@ OFFLINE = {"PIP_NO_INDEX": "1", "PIP_CONSTRAINT": ""}
 
 
 def project(folder):
-    (folder / "streamweave_lab").mkdir(parents=True)
-    (folder / "streamweave_lab/installation.py").touch()
+    (folder / "streamweave_lab/helpers").mkdir(parents=True)
+    (folder / "streamweave_lab/helpers/installation.py").touch()
     shutil.copy(ROOT / "quickstart.py", folder)
     for name, text in {"pyproject.toml": PROJECT, "backend.py": BACKEND, "tiny.py": COMMAND}.items():
         (folder / name).write_text(text)
@@ -91,7 +91,7 @@ def test_a_second_call_installs_nothing(installed):
 
 @pytest.mark.systems
 @pytest.mark.parametrize(
-    "variables", [{}, {"PYTHONPATH": str(ROOT / "tests/windows/imitation")}], ids=["posix", "windows"]
+    "variables", [{}, {"PYTHONPATH": str(ROOT / "tests/windows_os/imitation")}], ids=["posix", "windows"]
 )
 def test_after_ctrl_c_the_exit_code_is_that_of_the_command(installed, variables):
     command = [sys.executable, installed[0] / "quickstart.py", "--wait"]

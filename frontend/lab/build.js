@@ -45,7 +45,9 @@ const code = `(window._JUPYTERLAB ??= {})["${name}"] = {
 const load = `static/remoteEntry.${createHash("sha256").update(code).digest("hex").slice(0, 16)}.js`;
 const manifest = {
   name,
-  version: readFileSync(join(here, "../../streamweave_lab/installation.py"), "utf8").match(/^VERSION = "(.+)"/m)[1],
+  version: readFileSync(join(here, "../../streamweave_lab/helpers/installation.py"), "utf8").match(
+    /^VERSION = "(.+)"/m,
+  )[1],
   description: "The runs of streamweave_lab in JupyterLab.",
   license: "BSD-3-Clause",
   dependencies: { "@jupyterlab/application": "^4.3.0" },

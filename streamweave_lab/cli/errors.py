@@ -29,9 +29,9 @@ from streamweave_lab.errors import (
     StoreHeldError,
     StreamweaveError,
 )
-from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.showing import did_you_mean, how_many, some_of
-from streamweave_lab.tracebacks.own_line import CodeOwner, own_place, owner_of
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.showing import did_you_mean, how_many, some_of
+from streamweave_lab.helpers.tracebacks.own_line import CodeOwner, own_place, owner_of
 
 CLI_OPTIONS = {
     r"start without resume=": "start with --fresh",

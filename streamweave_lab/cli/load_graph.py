@@ -41,8 +41,8 @@ from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.connector_base.checks import skipping_file_checks
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.tracebacks.own_line import CodeOwner, own_place, owner_of
-from streamweave_lab.typehints import signature_of
+from streamweave_lab.helpers.tracebacks.own_line import CodeOwner, own_place, owner_of
+from streamweave_lab.helpers.typehints import signature_of
 
 
 @dataclass(frozen=True)

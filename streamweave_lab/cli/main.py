@@ -12,7 +12,7 @@ from importlib import import_module
 from typing import Any, NamedTuple
 
 from streamweave_lab.errors import MissingExtraError
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 try:
     with needing("streamweave-lab", "cli", "click", "rich"):
@@ -24,7 +24,7 @@ except MissingExtraError as error:
 import streamweave_lab
 from streamweave_lab.cli.errors import exit_on_errors
 from streamweave_lab.cli.streams import whole_process
-from streamweave_lab.showing import did_you_mean
+from streamweave_lab.helpers.showing import did_you_mean
 
 
 class CommandEntry(NamedTuple):

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 import click
 from click.core import ParameterSource
 
-from streamweave_lab.showing import printable_line
+from streamweave_lab.helpers.showing import printable_line
 from streamweave_lab.status.advice import Advice
 from streamweave_lab.status.advice.offer import command_line
 

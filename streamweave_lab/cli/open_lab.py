@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import quote
 
-from streamweave_lab.extras import needing
-from streamweave_lab.installation import PACKAGE_FOLDER
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.installation import PACKAGE_FOLDER
 from streamweave_lab.jupyter.lab.quickstart import TAG
 
 _CONFIG_FOLDER = PACKAGE_FOLDER / "cli" / "jupyter"

@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 from click.core import ParameterSource
 
-from streamweave_lab.durations import parse_duration
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.durations import parse_duration
 
 if TYPE_CHECKING:
     from streamweave_lab.http.client.remote_run import RemoteRun

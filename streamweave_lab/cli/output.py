@@ -16,7 +16,7 @@ import click
 from rich.console import Console, OverflowMethod
 from rich.text import Text
 
-from streamweave_lab.showing import byte_size, printable, printable_json, printable_line
+from streamweave_lab.helpers.showing import byte_size, printable, printable_json, printable_line
 from streamweave_lab.status.text.graph_lines import aligned_lines
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from streamweave_lab.cli.output import framed_table
-from streamweave_lab.showing import duration, printable_line
+from streamweave_lab.helpers.showing import duration, printable_line
 from streamweave_lab.status.document import ShardStatus, Status
 
 if TYPE_CHECKING:

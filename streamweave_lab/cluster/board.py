@@ -11,8 +11,8 @@ from typing import Literal
 
 from pydantic import BaseModel, Field
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.stores.database import Database
 
 SCHEMA = """CREATE TABLE IF NOT EXISTS streamweave_board (

@@ -19,8 +19,6 @@ from dataclasses import replace
 from os import PathLike
 from typing import Any
 
-from streamweave_lab.actor import SIGNAL_BY_ACTOR, actor
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator import final_status, savepoints, settling, shard_verbs, starting
 from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coordinator
 from streamweave_lab.cluster.coordinator.live_status import with_present_lease
@@ -28,7 +26,6 @@ from streamweave_lab.cluster.coordinator.questions import ClusterInsight
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.repairing import carry_out_on_shards
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
 from streamweave_lab.engine.breakpoints.comparison import When
@@ -48,13 +45,16 @@ from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.values.tabular import from_run
+from streamweave_lab.helpers.actor import SIGNAL_BY_ACTOR, actor
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.tracebacks.masked_cause import masked_cause
+from streamweave_lab.operators.contents.tabular import from_run
 from streamweave_lab.state.savepoints import Savepoint, check_name
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import error_of, failure_of
 from streamweave_lab.status.losses import Loss, losses_text
-from streamweave_lab.tracebacks.masked_cause import masked_cause
 
 
 class ClusterRun(BaseRun):

@@ -26,7 +26,7 @@ from streamweave_lab.cluster.messages import PackedJob, pack, unpack
 from streamweave_lab.cluster.tls_errors import clear_errors_at_each_close
 from streamweave_lab.cluster.worker import DASK_LIMIT, PAUSED, run_shard
 from streamweave_lab.errors import ConfigError, RemoteError, UnreachableError
-from streamweave_lab.showing import show_error
+from streamweave_lab.helpers.showing import show_error
 
 _SETTINGS = {
     "distributed.scheduler.allowed-failures": 1_000_000,

@@ -25,7 +25,7 @@ from importlib import import_module
 from multiprocessing.connection import Connection, wait
 from typing import Any, TextIO
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.operators.map_process import own_modules_first
 
 _FORKS = sys.platform == "linux"

@@ -19,7 +19,7 @@ from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.on_columns import GivesColumns
-from streamweave_lab.installation import PACKAGE_FOLDER
+from streamweave_lab.helpers.installation import PACKAGE_FOLDER
 
 _PACKAGE_PARENT = str(PACKAGE_FOLDER.parent)
 """The folder that has this package. It leads the child's PYTHONPATH, so that the child imports the same code."""

@@ -31,8 +31,8 @@ from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.code.notebook_models import detach_notebook_models
-from streamweave_lab.installation import VERSION
-from streamweave_lab.masking.hiding import environment_secrets_in
+from streamweave_lab.helpers.installation import VERSION
+from streamweave_lab.helpers.masking.hiding import environment_secrets_in
 from streamweave_lab.state.stores.database import TransactionalStore
 from streamweave_lab.state.stores.sqlite import SqliteStore
 from streamweave_lab.status.condition import Condition

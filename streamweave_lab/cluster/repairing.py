@@ -10,7 +10,7 @@ from typing import Any, cast
 
 from streamweave_lab.cluster import worker
 from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coordinator
-from streamweave_lab.cluster.moving.next_run import NextRun
+from streamweave_lab.cluster.resuming.moving.next_run import NextRun
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.repair.reprocess import Reprocess
 from streamweave_lab.engine.repair.verbs import R, RepairOrder

@@ -31,19 +31,19 @@ from streamweave_lab.cluster.shard.temporary_store import temporary_store
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.checkpoints.edit_keeper import kept_bytes
-from streamweave_lab.engine.core.snapshots.first_values import renew_for_shards
 from streamweave_lab.engine.core.snapshots.outer_state import OuterState
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.loop_monitor import BEAT_SECONDS
 from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
 from streamweave_lab.engine.reconfigure.lasting import CarriedConfig
-from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
+from streamweave_lab.engine.resuming.edits.describe_changes import say_under_the_cell
 from streamweave_lab.engine.resuming.resume import CheckpointOptions, ResumeChoice
 from streamweave_lab.errors import StateError
-from streamweave_lab.extras import needing
+from streamweave_lab.graph.copying.first_values import renew_for_shards
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.gc_pacing import collecting_less_often
+from streamweave_lab.helpers.extras import needing
 from streamweave_lab.http.client.attached import background_loop, hook_kernel
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
 from streamweave_lab.state.stores.database import TransactionalStore

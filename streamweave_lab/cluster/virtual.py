@@ -27,10 +27,8 @@ from streamweave_lab.cluster.plan.spread import SpreadPlan, plan_spread
 from streamweave_lab.cluster.shard.writer import ShardWriter
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration
 from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.core.interfaces import ScheduledCall
-from streamweave_lab.engine.core.snapshots.first_values import renew_for_shards
 from streamweave_lab.engine.event_loop import LoopScheduler, scheduler_of
 from streamweave_lab.engine.events.trends import warn_of_no_matches
 from streamweave_lab.engine.execution_parts import Resume
@@ -43,8 +41,10 @@ from streamweave_lab.engine.starting.run_to_end import raise_failure
 from streamweave_lab.engine.starting.start import open_shard
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.errors import IllegalMoveError
+from streamweave_lab.graph.copying.first_values import renew_for_shards
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.operators.values.tabular import from_run
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.operators.contents.tabular import from_run
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import how_ended

@@ -22,7 +22,6 @@ from dataclasses import replace
 from functools import cache
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange.block_reader import BlockReader
 from streamweave_lab.cluster.messages import (
     Admission,
@@ -47,8 +46,9 @@ from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.loop_monitor import monitor_of
 from streamweave_lab.engine.profiling.sources import SENT
 from streamweave_lab.errors import IllegalMoveError, user_failure
-from streamweave_lab.masking.hiding import remember
-from streamweave_lab.showing import show_error
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.masking.hiding import remember
+from streamweave_lab.helpers.showing import show_error
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.shards.sent import to_send
 from streamweave_lab.status.signals.process import this_process

@@ -9,8 +9,8 @@ from zoneinfo import ZoneInfo
 
 import pyarrow as pa
 
-from streamweave_lab.clock import UTC_EPOCH
 from streamweave_lab.graph.checks.zones import find_zone
+from streamweave_lab.helpers.clock import UTC_EPOCH
 
 _TICK_BY_UNIT = {"s": timedelta(seconds=1), "ms": timedelta(milliseconds=1), "us": timedelta(microseconds=1)}
 _MAX_TICKS = {unit: timedelta(days=4_000_000) // tick for unit, tick in _TICK_BY_UNIT.items()}

@@ -13,7 +13,6 @@ from typing import Any, overload
 
 import numpy as np
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import values_of
 from streamweave_lab.columns.operations.distinct import each_distinct
@@ -25,6 +24,7 @@ from streamweave_lab.graph.batch import all_behind, behind
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.times import NamedTime, named_time_of
 from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 _FEW_TEXTS = 32
 """Python reads so many times more quickly than Arrow."""

@@ -15,8 +15,8 @@ import pyarrow as pa
 import pyarrow.compute  # the first cast would import it, in the middle of a run
 from numpy.typing import DTypeLike, NDArray
 
-from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.graph.on_columns import NeedsRows
+from streamweave_lab.helpers.clock import NAIVE_EPOCH, UTC_EPOCH
 
 Array = NDArray[Any]
 Kind = Literal["bool", "int", "float", "label", "instant", "local time"]

@@ -10,7 +10,7 @@ from typing import Any
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.typehints import hints_of
+from streamweave_lab.helpers.typehints import hints_of
 
 
 def class_of_nodes(graph: Any) -> type[Config] | None:

@@ -21,7 +21,7 @@ from streamweave_lab.config.model import Config, NoSettings, overridden_in, remo
 from streamweave_lab.config.secrets import MASK, mask_secrets, same_value
 from streamweave_lab.config.tuning import AS_IN_THE_CODE, is_tuning, tuned_values
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.masking.hiding import hide_in_values
+from streamweave_lab.helpers.masking.hiding import hide_in_values
 
 
 @dataclass(frozen=True)

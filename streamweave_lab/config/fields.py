@@ -23,7 +23,7 @@ from pydantic.fields import FieldInfo
 from streamweave_lab.config.aliases import alternatives, by_name, fields_of, only_model, spellings
 from streamweave_lab.config.tuning import is_tuning, tuned_values
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.typehints import annotations_of, as_written
+from streamweave_lab.helpers.typehints import annotations_of, as_written
 
 _CLASS_VAR = re.compile(r"(\w+\.)?ClassVar\b")
 """Matches an annotation that declares a class variable, and so no field."""

@@ -29,7 +29,7 @@ from streamweave_lab.config.model import Config, live_fields_of
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.config.tuning import number_or_text, tuned_values
 from streamweave_lab.errors import ConfigError, user_failure
-from streamweave_lab.masking.hiding import hide_in_values
+from streamweave_lab.helpers.masking.hiding import hide_in_values
 
 Kind = Literal["integer", "number", "duration", "boolean", "choice", "text", "texts", "numbers", "json"]
 

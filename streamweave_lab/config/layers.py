@@ -62,8 +62,8 @@ from streamweave_lab.config.tuning import (
     take_table,
 )
 from streamweave_lab.errors import ConfigError, user_failure
-from streamweave_lab.showing import show_error
-from streamweave_lab.tracebacks.own_line import own_place
+from streamweave_lab.helpers.showing import show_error
+from streamweave_lab.helpers.tracebacks.own_line import own_place
 
 M = TypeVar("M", bound=BaseModel)
 

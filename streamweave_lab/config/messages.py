@@ -24,7 +24,7 @@ from streamweave_lab.config.aliases import dotted_name
 from streamweave_lab.config.fields import Leaf, leaves
 from streamweave_lab.config.hints import value_hint
 from streamweave_lab.config.secrets import MASK, revealed
-from streamweave_lab.showing import cut_to, show
+from streamweave_lab.helpers.showing import cut_to, show
 
 
 class ExternalProblem(str):

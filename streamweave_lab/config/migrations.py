@@ -18,8 +18,8 @@ from typing import Any
 from streamweave_lab.config.messages import short
 from streamweave_lab.config.secrets import with_masks
 from streamweave_lab.errors import ConfigError, user_failure
-from streamweave_lab.installation import PACKAGE, install_command, upgrade_advice
-from streamweave_lab.showing import show_error
+from streamweave_lab.helpers.installation import PACKAGE, install_command, upgrade_advice
+from streamweave_lab.helpers.showing import show_error
 
 Migration = Callable[[dict[str, Any]], dict[str, Any]]
 """A pure function from the content of schema version n to that of n + 1."""

@@ -38,7 +38,7 @@ from streamweave_lab.config.secrets import mask_secrets
 from streamweave_lab.config.sources import Layer, parse_file
 from streamweave_lab.config.tuning import is_tuning, node_and_argument, set_tuned_values, tuned_values, tuning_table
 from streamweave_lab.errors import ConfigError, user_failure
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 
 def live(

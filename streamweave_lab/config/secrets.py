@@ -2,7 +2,7 @@
 
 There are two ways. `mask_secrets` replaces them by type, in a configuration or a part of it. `Secrets` searches for
 their values in free text, such as an error of a library that quotes a password. Each run has one `Secrets`. It also
-masks keys from the environment and in addresses, which `masking/hiding.py` finds.
+masks keys from the environment and in addresses, which `helpers/masking/hiding.py` finds.
 
 A "plain model" is a pydantic model that is not a Config. It does not validate its defaults, so a field declared as
 SecretStr may hold a bare `str`, which must be hidden all the same.
@@ -16,10 +16,10 @@ from typing import Any
 from pydantic import BaseModel, SecretBytes, SecretStr
 
 from streamweave_lab.config.aliases import alternatives
-from streamweave_lab.masking.hiding import MASK as MASK
-from streamweave_lab.masking.hiding import hide_undeclared, secrets_among
-from streamweave_lab.masking.spellings import Spellings
-from streamweave_lab.masking.undeclared_secrets import may_be_secret
+from streamweave_lab.helpers.masking.hiding import MASK as MASK
+from streamweave_lab.helpers.masking.hiding import hide_undeclared, secrets_among
+from streamweave_lab.helpers.masking.spellings import Spellings
+from streamweave_lab.helpers.masking.undeclared_secrets import may_be_secret
 
 SHORTEST = 4
 """The fewest characters of a secret that is masked in texts. Masking a shorter one in other words would reveal it."""
@@ -71,7 +71,7 @@ class Secrets:
         """Return `text` with the mask instead of each secret of at least four characters.
 
         A secret is also found where it is quoted, escaped for a URL or HTML, or in base64. Secrets that are not
-        declared are masked too; see `masking/hiding.py`.
+        declared are masked too; see `helpers/masking/hiding.py`.
         """
         return hide_undeclared(self.hide_declared(text))
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Self
 
-from streamweave_lab.durations import Duration, seconds_above_zero
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
 
 _USUAL_SECONDS = 30.0
 

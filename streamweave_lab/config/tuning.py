@@ -20,7 +20,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from streamweave_lab.config.aliases import fields_of, spellings
-from streamweave_lab.durations import as_seconds, parse_rate
+from streamweave_lab.helpers.durations import as_seconds, parse_rate
 
 Arguments = dict[str, float | None]
 """The values of some arguments of one node. Durations are in seconds."""

@@ -12,7 +12,7 @@ from math import inf
 
 from streamweave_lab.config.form import Form, Setting
 from streamweave_lab.config.tuning import MAX_CONCURRENCY, Arguments, section_among
-from streamweave_lab.durations import rate_text
+from streamweave_lab.helpers.durations import rate_text
 
 IN_THE_CODE = "code"
 """The source of an argument that is not tuned."""

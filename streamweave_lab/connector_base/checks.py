@@ -9,7 +9,7 @@ from pathlib import Path
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.node import Node
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 _SKIP_FILE_CHECKS = ContextVar("skip_file_checks", default=False)
 

@@ -15,8 +15,8 @@ from email.utils import parsedate_to_datetime
 from typing import NamedTuple
 from urllib.request import getproxies, proxy_bypass
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.network_errors import status_may_pass
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.network_errors import status_may_pass
 
 MAX_REDIRECTS = 10
 """A client gives up on a request that is redirected more often than this."""

@@ -22,8 +22,8 @@ from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.fields.fields import ENVELOPE_NAMES, nearest_names
 from streamweave_lab.graph.items.item_fields import MAPPINGS, fields_of
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
-from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.showing import show
 
 _MAX_DEPTH = 50
 _MAX_REPR_LENGTH = 100_000

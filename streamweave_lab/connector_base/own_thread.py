@@ -8,8 +8,8 @@ from concurrent.futures import Future
 from threading import Condition, Thread, get_ident
 from typing import Any, TypeVar
 
-from streamweave_lab.platforms.background import HAS_THREADS
-from streamweave_lab.threads import outcome_of
+from streamweave_lab.helpers.platforms.background import HAS_THREADS
+from streamweave_lab.helpers.threads import outcome_of
 
 T = TypeVar("T")
 

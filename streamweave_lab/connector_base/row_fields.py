@@ -12,7 +12,7 @@ from typing_extensions import is_typeddict
 from streamweave_lab.connector_base.json_values import to_json_line, to_jsonable
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.items.item_fields import fields_of
-from streamweave_lab.typehints import annotations_of
+from streamweave_lab.helpers.typehints import annotations_of
 
 
 def row_fields(item: Any) -> dict[str, Any]:

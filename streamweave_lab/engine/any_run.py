@@ -11,18 +11,18 @@ from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
-from streamweave_lab.actor import actor
 from streamweave_lab.config.strict import Strict
-from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.advising import Advising
-from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
+from streamweave_lab.engine.resuming.edits.describe_changes import say_under_the_cell
 from streamweave_lab.errors import RemoteError, RunFailedError, StateError
+from streamweave_lab.helpers.actor import actor
+from streamweave_lab.helpers.durations import Duration, as_seconds
+from streamweave_lab.helpers.tracebacks.debugger import debug
 from streamweave_lab.recording.archive import Archive
 from streamweave_lab.recording.past import PastRuns
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ENDED, dropped_at_end, error_of, failure_of
-from streamweave_lab.tracebacks.debugger import debug
-from streamweave_lab.views.display import write_report
+from streamweave_lab.to_jupyter.display import write_report
 
 if TYPE_CHECKING:
     from streamweave_lab.config.history import History

@@ -21,7 +21,6 @@ from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.tuning import arguments_by_node
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun, take_verify
 from streamweave_lab.engine.ended_run import EndedRun
 from streamweave_lab.engine.lifecycle import State
@@ -40,13 +39,14 @@ from streamweave_lab.engine.verbs.decorators import awaiting, on_own_loop
 from streamweave_lab.engine.verbs.muting import checked_mute, id_of
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError, StreamweaveError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.threads import soon_on
 from streamweave_lab.recording.archive import Archive
 from streamweave_lab.recording.past import PastRuns, recent_past_in
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.incidents.incident import IncidentStatus
 from streamweave_lab.status.losses import Loss
-from streamweave_lab.threads import soon_on
-from streamweave_lab.views.display import run_bundle
+from streamweave_lab.to_jupyter.display import run_bundle
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.events.recording import RunRecording

@@ -15,7 +15,6 @@ from dataclasses import replace
 from math import inf
 from typing import ClassVar, Generic, TypeVar
 
-from streamweave_lab.actor import ACTING
 from streamweave_lab.engine.core.interfaces import ScheduledCall
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
@@ -24,6 +23,7 @@ from streamweave_lab.engine.lifecycle import State, busy_nodes
 from streamweave_lab.engine.readings.diagnosis import diagnose
 from streamweave_lab.engine.reports import Checkpointed, Drained, drained_after_end
 from streamweave_lab.graph.node import Sink
+from streamweave_lab.helpers.actor import ACTING
 from streamweave_lab.status.diagnosis.in_flight import waiting_drain
 from streamweave_lab.status.losses import losses_text
 

@@ -11,7 +11,6 @@ from concurrent.futures import Future
 from typing import Any, NoReturn
 
 from streamweave_lab.config.history import History
-from streamweave_lab.durations import Duration
 from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.lifecycle import Lifecycle
 from streamweave_lab.engine.reports import Drained, Stopped, drained_after_end
@@ -19,6 +18,7 @@ from streamweave_lab.engine.verbs.decorators import run_without_loop
 from streamweave_lab.engine.verbs.table import Verb, row_of
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StreamweaveError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.helpers.durations import Duration
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.incidents.incident import IncidentStatus
 

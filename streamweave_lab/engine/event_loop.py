@@ -15,13 +15,13 @@ from contextlib import suppress
 from typing import Any, Protocol
 from weakref import WeakValueDictionary
 
-from streamweave_lab.actor import ACTING, NOBODY
-from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.engine.core.failures.interrupts import InterruptGuard, node_at_work
 from streamweave_lab.engine.core.interfaces import Fact, ScheduledCall
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.timers import LoopTimer, clock_of, delays_until
 from streamweave_lab.graph.items.gc_pacing import Thresholds, collect_as_before, collect_less_often
+from streamweave_lab.helpers.actor import ACTING, NOBODY
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, Clock
 
 SLICE_SECONDS = 0.002
 ITERATIONS_BETWEEN = 2

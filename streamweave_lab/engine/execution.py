@@ -31,7 +31,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn, cast
 from weakref import finalize, proxy, ref
 
-from streamweave_lab.clock import Clock
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.core.columns.plan import Audience
@@ -50,7 +49,6 @@ from streamweave_lab.engine.core.interfaces import (
 from streamweave_lab.engine.core.opening import open_nodes, take_apart
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.pending_calls import HangText
-from streamweave_lab.engine.core.snapshots.first_values import note_first_values, renew
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.core.watchers.rules import RuleWatch
 from streamweave_lab.engine.core.watchers.tally import NodeTally
@@ -76,12 +74,14 @@ from streamweave_lab.engine.readings.read_limits import LimitReader
 from streamweave_lab.engine.readings.read_losses import read_losses
 from streamweave_lab.engine.readings.read_progress import ProgressReader
 from streamweave_lab.engine.readings.read_servers import Outside
-from streamweave_lab.engine.replacing.succession import Left, Succession
 from streamweave_lab.engine.reports import Checkpointed
-from streamweave_lab.engine.starting.resume_events import announce_resume, warn_of_inherited_state, watch_outer_state
+from streamweave_lab.engine.resuming.replacing.succession import Left, Succession
+from streamweave_lab.engine.resuming.resume_events import announce_resume, warn_of_inherited_state, watch_outer_state
 from streamweave_lab.errors import AbandonedError, ConfigError, RunFailedError, StateError, user_failure
+from streamweave_lab.graph.copying.first_values import note_first_values, renew
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.clock import Clock
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.losses import Loss, advice_of, by_the_end, losses_text
 
 if TYPE_CHECKING:

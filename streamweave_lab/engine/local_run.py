@@ -19,9 +19,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
 from streamweave_lab.engine.behind_hangs import checkpoint_unless_hanging
 from streamweave_lab.engine.breakpoints.breakpoint import Hit, set_breakpoint
@@ -49,7 +47,9 @@ from streamweave_lab.engine.verbs.table import Verb, row_of
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.operators.values.tabular import from_run
+from streamweave_lab.helpers.clock import VirtualClock
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.operators.contents.tabular import from_run
 from streamweave_lab.state.committing import Committing
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import Status

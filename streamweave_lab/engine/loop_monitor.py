@@ -23,13 +23,13 @@ from contextlib import suppress
 from typing import Any, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS, let_interrupts_in
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.event_loop import KERNEL_ITERATIONS_BETWEEN, HostedRun, scheduler_of
 from streamweave_lab.engine.profiling.sources import library_folders, own_line_of
-from streamweave_lab.platforms.background import HAS_THREADS
-from streamweave_lab.platforms.hosts import in_kernel, in_kernel_with_signals
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.platforms.background import HAS_THREADS
+from streamweave_lab.helpers.platforms.hosts import in_kernel, in_kernel_with_signals
 from streamweave_lab.status.document import LoopStatus
 from streamweave_lab.status.signals.process import seconds_without_processor
 

@@ -10,11 +10,11 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from streamweave_lab.config.diff import Plan
-from streamweave_lab.durations import Duration
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
 from streamweave_lab.engine.verbs.table import Verb
+from streamweave_lab.helpers.durations import Duration
 from streamweave_lab.status.document import EventStatus, Status
 
 if TYPE_CHECKING:

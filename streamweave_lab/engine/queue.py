@@ -15,8 +15,6 @@ from contextvars import Context
 from datetime import datetime
 from typing import Any, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.queue_inbox import AcceptedItems, Inbox
@@ -27,8 +25,10 @@ from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.items.moments import sampled
 from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
-from streamweave_lab.showing import how_many, show
-from streamweave_lab.threads import soon_on
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.showing import how_many, show
+from streamweave_lab.helpers.threads import soon_on
 
 T = TypeVar("T")
 

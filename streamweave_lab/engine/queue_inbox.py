@@ -16,9 +16,9 @@ from dataclasses import dataclass, field
 from threading import RLock
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import QueueClosedError, QueueFullError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import how_many
 
 
 @dataclass(eq=False)

@@ -16,17 +16,17 @@ from concurrent.futures import Future
 from typing import cast
 from weakref import ref
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.ended_run import EndedRun
 from streamweave_lab.engine.events.abandoned import describe_progress, report_abandoned, set_exit_code
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.replacing.succession import HandedOverState
+from streamweave_lab.engine.resuming.replacing.succession import HandedOverState
 from streamweave_lab.errors import AbandonedError
-from streamweave_lab.platforms.marimo import MarimoSession, marimo_session
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.platforms.marimo import MarimoSession, marimo_session
+from streamweave_lab.helpers.tracebacks.script_end import Script
 from streamweave_lab.recording.writer import wait_for_last_writes
-from streamweave_lab.tracebacks.script_end import Script
 
 _EXIT_SECONDS = 2.0
 """How long the interpreter waits at its end for a run in another thread to count what it drops."""

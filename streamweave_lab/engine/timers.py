@@ -12,8 +12,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 
-from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, Clock
 
 _FIRST_MARGIN_SECONDS = 0.001
 _LARGEST_MARGIN_SECONDS = 0.25

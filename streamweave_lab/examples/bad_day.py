@@ -22,7 +22,7 @@ from typing import Any
 from zlib import crc32
 
 import streamweave_lab as sw
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 Row = dict[str, Any]
 

@@ -16,12 +16,12 @@ from typing import NamedTuple
 
 from streamweave_lab.engine.events.event_log import observe_all
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.installation import PACKAGE_FOLDER
-from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.platforms.hosts import cell_name
-from streamweave_lab.showing import error_chain, printable, show, show_text, traceback_text
+from streamweave_lab.helpers.installation import PACKAGE_FOLDER
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.platforms.hosts import cell_name
+from streamweave_lab.helpers.showing import error_chain, printable, show, show_text, traceback_text
+from streamweave_lab.helpers.tracebacks.own_line import CodeOwner, frames_in, owner_of
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.tracebacks.own_line import CodeOwner, frames_in, owner_of
 
 _TYPICAL_OF_TYPOS = (
     "AttributeError",

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from streamweave_lab.connectors.samples.nycflights import find_data
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 if TYPE_CHECKING:
     import pandas as pd

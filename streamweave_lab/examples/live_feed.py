@@ -19,7 +19,7 @@ from socketserver import ThreadingTCPServer
 from threading import Event, Lock, Thread
 from typing import Any, Self
 
-from streamweave_lab.clock import SYSTEM_CLOCK, Clock
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, Clock
 
 _MACHINES = ("oven", "press", "pump")
 _POLL_SECONDS = 0.02

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any, Generic, TypeVar
 
-from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.showing import LONGEST_ERROR, show, show_text
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.showing import LONGEST_ERROR, show, show_text
 
 T = TypeVar("T")
 

@@ -10,12 +10,12 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from streamweave_lab.extras import optional
 from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.source import AsyncSource, Source
-from streamweave_lab.platforms.hosts import running_shell
+from streamweave_lab.helpers.extras import optional
+from streamweave_lab.helpers.platforms.hosts import running_shell
 
 _NODE_AND_DOT = re.compile(r"""(?<![\w.])(?P<variable>\w+)\[(["'])(?P<node>[^"']+)\2\]\.(?P<prefix>\w*)$""")
 _OFFERED_NODE_NAMES = frozenset({"name", "holds"})

@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from streamweave_lab.graph.checks.familiar_names import hint_for
-from streamweave_lab.typehints import annotations_of, as_written
+from streamweave_lab.helpers.typehints import annotations_of, as_written
 
 _PORT_TYPE = re.compile(r"^(?:\w+\.)*(In|Out)\b")
 """Matches the text of an annotation such as `In[int]` or `sw.Out[Reading]`. Annotations may be strings."""

@@ -14,7 +14,6 @@ from os import PathLike
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from streamweave_lab.config.model import Config, NoSettings
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StreamweaveError
 from streamweave_lab.graph.checks.max_age import as_max_ages
 from streamweave_lab.graph.checks.settings import declarations_in
@@ -34,8 +33,9 @@ from streamweave_lab.graph.parts.part import Part, as_paths
 from streamweave_lab.graph.port import ClosedPath, Port
 from streamweave_lab.graph.quiet import Quiet, as_quiet
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
-from streamweave_lab.showing import did_you_mean
-from streamweave_lab.tracebacks.frames import without_own_frames
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.showing import did_you_mean
+from streamweave_lab.helpers.tracebacks.shortening import without_own_frames
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.drawing.mermaid.export import Style

@@ -16,7 +16,7 @@ from types import FunctionType
 from typing import Any
 
 from streamweave_lab.graph.code.name_uses import NameUses
-from streamweave_lab.typehints import signature_of
+from streamweave_lab.helpers.typehints import signature_of
 
 FORMER_HOOKS = {"enough": "stop_input", "refuse": "reject", "secure": "make_durable", "takes": "accepts"}
 """Former and present names of hooks. The engine calls only the present ones."""

@@ -18,19 +18,14 @@ from inspect import Signature
 from sys import getrefcount
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.config.model import Config, NoSettings
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import CallTimeoutError, GraphError, NotRunningError, StateError
 from streamweave_lab.graph.batch import Batch, BehindTime, Failure, behind
 from streamweave_lab.graph.checks.familiar_names import check_keywords
 from streamweave_lab.graph.checks.plain_attributes import plain_attributes
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
 from streamweave_lab.graph.code.origins import is_package_module
-from streamweave_lab.graph.declared_ports import DeclaredPorts, attribute_of
-from streamweave_lab.graph.facts import Facts
-from streamweave_lab.graph.fields.settings import give_settings
-from streamweave_lab.graph.items.copying import (
+from streamweave_lab.graph.copying.containers import (
     CONTAINER_TYPES,
     IMMUTABLE_TYPES,
     REFERENCES_OF_NEW,
@@ -38,11 +33,16 @@ from streamweave_lab.graph.items.copying import (
     copy_containers,
     learn_array_types,
 )
+from streamweave_lab.graph.declared_ports import DeclaredPorts, attribute_of
+from streamweave_lab.graph.facts import Facts
+from streamweave_lab.graph.fields.settings import give_settings
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.outbox import Outbox
 from streamweave_lab.graph.own_names import keep_apart
 from streamweave_lab.graph.port import I_contra, In, Inlet, O_co, Out, Outlet
-from streamweave_lab.typehints import signature_of
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, Clock
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
+from streamweave_lab.helpers.typehints import signature_of
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.placement import Placement

@@ -37,7 +37,7 @@ from streamweave_lab.graph.later_names import (
     may_be_ours,
     override_warning,
 )
-from streamweave_lab.typehints import annotations_of
+from streamweave_lab.helpers.typehints import annotations_of
 
 _PORT_MODULES = (f"{MODULE_PREFIX}graph.node", f"{MODULE_PREFIX}graph.checks.hooks")
 """These set the ports of a node, and look for their methods, on behalf of the user."""

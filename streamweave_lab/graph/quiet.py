@@ -11,12 +11,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from datetime import date, datetime, time, timedelta, tzinfo
 
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.zones import find_zone
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
+from streamweave_lab.helpers.showing import show
 
 LONGEST_SECONDS = 30 * 60.0
 """How long a source may bring nothing, unless its graph says otherwise."""

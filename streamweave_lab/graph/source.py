@@ -13,7 +13,6 @@ from math import inf
 from numbers import Real
 from typing import Any, NamedTuple, Self
 
-from streamweave_lab.durations import Duration, Seconds, seconds_from_zero, seconds_if_duration
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.code.origins import MODULE_PREFIX
@@ -22,7 +21,8 @@ from streamweave_lab.graph.fields.picking import is_named
 from streamweave_lab.graph.fields.times import time_function
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import O_co, Out, Outlet
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.durations import Duration, Seconds, seconds_from_zero, seconds_if_duration
+from streamweave_lab.helpers.showing import show
 
 _BUILT_IN_MODULES = tuple(f"{MODULE_PREFIX}{name}." for name in ("connector_base", "connectors", "engine", "operators"))
 _TIMING = ("lag", "idle_after")

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, get_args
 
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.showing import did_you_mean
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.showing import did_you_mean
 
 Policy = Literal["skip", "restart", "restart_group", "stop", "escalate"]
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Hashable, Iterable
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from streamweave_lab.graph.source import Source, TimeOrigin, written_options
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph

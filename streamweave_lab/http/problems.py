@@ -23,7 +23,7 @@ from pydantic import BaseModel
 from starlette.responses import Response
 
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RunFailedError, StateError, StreamweaveError
-from streamweave_lab.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
 
 URN = "urn:streamweave:problem:"
 """The start of the member `type` of every error answer. The kind of the problem follows, such as "illegal-move"."""

@@ -16,10 +16,10 @@ from weakref import WeakValueDictionary
 import anywidget
 import traitlets
 
+from streamweave_lab.helpers.platforms.hosts import on_cell_cleared, owning_cell
+from streamweave_lab.helpers.platforms.messages import for_page, from_page
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.old_kernels import deliver_messages_early, let_this_thread_send
-from streamweave_lab.platforms.hosts import on_cell_cleared, owning_cell
-from streamweave_lab.platforms.messages import for_page, from_page
 
 WIDGETS: WeakValueDictionary[str, BaseWidget] = WeakValueDictionary()
 """By `model_id`, which is the `comm_id` in their messages."""

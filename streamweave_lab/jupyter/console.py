@@ -22,7 +22,6 @@ from weakref import WeakKeyDictionary
 
 import traitlets
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.any_run import internals_of
 from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.execution import Execution
@@ -31,7 +30,11 @@ from streamweave_lab.engine.protocol import Run
 from streamweave_lab.engine.readings.build_status import read_summary
 from streamweave_lab.engine.readings.frame_numbers import NumberReader
 from streamweave_lab.engine.readings.read_losses import RUNS_WITH_CONSOLES
-from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
+from streamweave_lab.engine.resuming.replacing.notebook_edits import edited_nodes
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.platforms.messages import for_page
+from streamweave_lab.helpers.showing import show_error
+from streamweave_lab.helpers.threads import soon_on
 from streamweave_lab.jupyter import assets, frames
 from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.controls import ButtonControls
@@ -49,13 +52,10 @@ from streamweave_lab.jupyter.panels.timeline import TimelineService
 from streamweave_lab.jupyter.report.service import Reports
 from streamweave_lab.jupyter.static_view import static_view
 from streamweave_lab.jupyter.widgets.followers import Follower, Followers
-from streamweave_lab.platforms.messages import for_page
 from streamweave_lab.recording.archive import RunArchive
-from streamweave_lab.showing import show_error
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.incidents.incident import IncidentStatus
-from streamweave_lab.threads import soon_on
 
 
 class Service(Protocol):

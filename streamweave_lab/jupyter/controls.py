@@ -14,17 +14,17 @@ from concurrent.futures import Future
 from dataclasses import asdict, is_dataclass
 from typing import Any
 
-from streamweave_lab.actor import acting
 from streamweave_lab.config.diff import Change, Plan
 from streamweave_lab.engine.protocol import Run
 from streamweave_lab.engine.verbs.table import VERBS, VerbRow
 from streamweave_lab.errors import ConfigError, IllegalMoveError, StreamweaveError
+from streamweave_lab.helpers.actor import acting
+from streamweave_lab.helpers.showing import LONGEST_ERROR, show_error, show_text
+from streamweave_lab.helpers.threads import soon_on
 from streamweave_lab.jupyter.frames import text
 from streamweave_lab.jupyter.panels.changing import kernel_user
-from streamweave_lab.showing import LONGEST_ERROR, show_error, show_text
 from streamweave_lab.status.findings import USUAL_TIMEOUT
 from streamweave_lab.status.losses import losses_text
-from streamweave_lab.threads import soon_on
 
 Answer = dict[str, Any]
 

@@ -12,11 +12,11 @@ from weakref import WeakKeyDictionary
 
 from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.readings.read_losses import RUNS_WITH_CONSOLES
-from streamweave_lab.extras import if_installed, needing, optional
 from streamweave_lab.graph.drawing.shape import size_text
+from streamweave_lab.helpers.extras import if_installed, needing, optional
+from streamweave_lab.helpers.platforms.hosts import in_kernel, on_cell_cleared
 from streamweave_lab.jupyter.lab.pictures import MARK
 from streamweave_lab.jupyter.static_view import picture, static_view
-from streamweave_lab.platforms.hosts import in_kernel, on_cell_cleared
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -14,6 +14,8 @@ from dataclasses import dataclass, replace
 from math import nan
 
 from streamweave_lab.engine.readings.summary import summary_of
+from streamweave_lab.helpers.platforms.hosts import cell_name
+from streamweave_lab.helpers.showing import instant
 from streamweave_lab.jupyter.frame_signals import OF_NODE, OF_SINK
 from streamweave_lab.jupyter.frames import events, frame, layout, summary_message
 from streamweave_lab.jupyter.history import HISTORY_BYTES, FrameHistory, Moment
@@ -27,10 +29,8 @@ from streamweave_lab.jupyter.messages import (
     Visit,
     plain,
 )
-from streamweave_lab.platforms.hosts import cell_name
 from streamweave_lab.recording.moments import history_of
 from streamweave_lab.recording.past import PastRun, choose_runs
-from streamweave_lab.showing import instant
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import MAX_EVENTS, EventStatus, Status
 from streamweave_lab.status.ending import ENDED, KILLED, ended_text, ending, failed_at, failure_of

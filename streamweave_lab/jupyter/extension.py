@@ -15,15 +15,15 @@ from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.events.abandoned import describe_progress, report_abandoned
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.registry import active_runs, newest_runs
-from streamweave_lab.engine.replacing.notebook_edits import watch_cells
+from streamweave_lab.engine.resuming.replacing.notebook_edits import watch_cells
 from streamweave_lab.errors import AbandonedError, IllegalMoveError
-from streamweave_lab.extras import optional
 from streamweave_lab.graph.completion import add_completion, remove_completion
+from streamweave_lab.helpers.extras import optional
+from streamweave_lab.helpers.platforms import HAS_SHUTDOWN
+from streamweave_lab.helpers.platforms.hosts import running_shell
+from streamweave_lab.helpers.platforms.marimo import MarimoSession, marimo_session
 from streamweave_lab.jupyter.lab.kernel import leave_pictures, listen
 from streamweave_lab.jupyter.sigterm import borrow_sigterm, give_back_sigterm
-from streamweave_lab.platforms import HAS_SHUTDOWN
-from streamweave_lab.platforms.hosts import running_shell
-from streamweave_lab.platforms.marimo import MarimoSession, marimo_session
 from streamweave_lab.status.losses import losses_text
 
 _COMPLETION = "streamweave_lab.weave"

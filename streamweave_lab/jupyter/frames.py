@@ -19,11 +19,11 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.config.form import value_at
 from streamweave_lab.engine.readings.frame_numbers import HAS_CHANGES, NODE_STATES, Numbers, or_nan
 from streamweave_lab.engine.readings.summary import StatusSummary, summary_of
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.jupyter import messages
 from streamweave_lab.jupyter.frame_signals import packed_signals, roles_of, signal_keys
 from streamweave_lab.jupyter.incidents import open_rows
 from streamweave_lab.jupyter.messages import plain
-from streamweave_lab.showing import show
 from streamweave_lab.status.counters import DECLARED
 from streamweave_lab.status.diagnosis.conditions import disorder_at, mixed_by_shards, sentences_on
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in

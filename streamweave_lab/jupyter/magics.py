@@ -21,15 +21,15 @@ from typing import TYPE_CHECKING, Any
 from IPython.core.error import UsageError
 from IPython.core.magic import Magics, line_magic, magics_class
 
-from streamweave_lab.actor import acting
-from streamweave_lab.durations import parse_duration
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.engine.verbs import table as verbs
 from streamweave_lab.errors import StreamweaveError
+from streamweave_lab.helpers.actor import acting
+from streamweave_lab.helpers.durations import parse_duration
+from streamweave_lab.helpers.showing import how_many, printable, printable_line
 from streamweave_lab.http.client.attached import attached
-from streamweave_lab.showing import how_many, printable, printable_line
 from streamweave_lab.state.savepoints import check_name
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.ending import ENDED, ended_text

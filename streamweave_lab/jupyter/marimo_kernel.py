@@ -17,11 +17,11 @@ from typing import Any
 
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import BaseRun
-from streamweave_lab.extras import optional
-from streamweave_lab.installation import PACKAGE
+from streamweave_lab.helpers.extras import optional
+from streamweave_lab.helpers.installation import PACKAGE
+from streamweave_lab.helpers.platforms.marimo import SESSIONS, MarimoSession, marimo_session, private
 from streamweave_lab.jupyter.extension import BUDGET, ask_to_end, end_runs
 from streamweave_lab.jupyter.sigterm import borrow_sigterm
-from streamweave_lab.platforms.marimo import SESSIONS, MarimoSession, marimo_session, private
 
 _TICK_SECONDS = 0.1
 _EXIT_SECONDS = 1.0

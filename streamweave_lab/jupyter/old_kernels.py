@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any
 
-from streamweave_lab.platforms.hosts import ipykernel_app
+from streamweave_lab.helpers.platforms.hosts import ipykernel_app
 
 _DELIVERS_DURING_AWAIT = (7, 4)
 """The first version that hands on the messages of widgets while a cell awaits."""

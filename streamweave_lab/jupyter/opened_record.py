@@ -12,9 +12,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.protocol import Run
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.jupyter.display import run_bundle
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.report.markup import tag

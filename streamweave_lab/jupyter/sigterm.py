@@ -22,7 +22,7 @@ from functools import cache
 from types import FrameType
 from typing import Any
 
-from streamweave_lab.platforms.hosts import in_kernel_with_signals
+from streamweave_lab.helpers.platforms.hosts import in_kernel_with_signals
 
 Ending = Callable[[], Coroutine[Any, Any, object]]
 

@@ -16,8 +16,8 @@ from streamweave_lab.config.tuning_form import tuned_fields, with_tuning
 from streamweave_lab.engine.events.ways_on import FailureHelp
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, draw_html_image
+from streamweave_lab.helpers.showing import duration, how_many, instant
 from streamweave_lab.jupyter.incidents import texts_of, tone_of
-from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.document import NodeStatus, Status, item_count

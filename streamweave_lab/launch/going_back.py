@@ -13,7 +13,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 from weakref import proxy
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.cluster.resuming.finding import find_existing
 from streamweave_lab.config.messages import short
 from streamweave_lab.config.model import Config, has_file
@@ -21,20 +20,25 @@ from streamweave_lab.engine import registry
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.questions.going_back import Fate, GoingBack, Place, Places, check_plan, clock_text
 from streamweave_lab.engine.reconfigure.lasting import carry
-from streamweave_lab.engine.replacing.earlier_settings import changes_between, public_values, with_earlier_settings
-from streamweave_lab.engine.replacing.output_trial import output_refusals
-from streamweave_lab.engine.resuming.rehearsal import Rehearsal
+from streamweave_lab.engine.resuming.replacing.earlier_settings import (
+    changes_between,
+    public_values,
+    with_earlier_settings,
+)
 from streamweave_lab.engine.resuming.stored_state import WholeState, decoded_snapshot
+from streamweave_lab.engine.resuming.trials.output_trial import output_refusals
+from streamweave_lab.engine.resuming.trials.rehearsal import Rehearsal
 from streamweave_lab.engine.timers import clock_of
 from streamweave_lab.errors import ConfigError, StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
+from streamweave_lab.helpers.clock import VirtualClock
+from streamweave_lab.helpers.showing import how_many, show, some_of
+from streamweave_lab.helpers.threads import in_thread
 from streamweave_lab.launch.resume import rehearse
-from streamweave_lab.showing import how_many, show, some_of
 from streamweave_lab.state.before_edits import kept_checkpoints
 from streamweave_lab.state.savepoints import list_savepoints
 from streamweave_lab.state.store import Store
-from streamweave_lab.threads import in_thread
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import BaseRun

@@ -13,14 +13,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.reconfigure.lasting import carry
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.store import Checkpoint
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
     from streamweave_lab.engine.execution_parts import Resume
-    from streamweave_lab.engine.resuming.rehearsal import Rehearsal
     from streamweave_lab.engine.resuming.resume import CheckpointOptions
+    from streamweave_lab.engine.resuming.trials.rehearsal import Rehearsal
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.state.store import Store
 
@@ -62,7 +62,7 @@ def rehearse(
     """
     from streamweave_lab.cluster.resuming.finding import find_existing
     from streamweave_lab.engine.reconfigure.fitting import config_for_start
-    from streamweave_lab.engine.resuming.rehearsal import rehearse_in_place
+    from streamweave_lab.engine.resuming.trials.rehearsal import rehearse_in_place
 
     config = config_for_start(graph, config)
     is_in_store = store is not None and isinstance(checkpoint, str | None)

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from streamweave_lab.platforms import refuse_in_browser
+from streamweave_lab.helpers.platforms import refuse_in_browser
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from os import PathLike
 
-    from streamweave_lab.durations import Duration
     from streamweave_lab.engine.base_run import BaseRun
     from streamweave_lab.engine.execution_parts import Reloads
+    from streamweave_lab.helpers.durations import Duration
     from streamweave_lab.launch.types import Export, Limits, Server, Watch
 
 

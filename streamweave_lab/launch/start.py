@@ -15,10 +15,10 @@ from streamweave_lab.engine.readings.read_losses import read_all_losses, warn_of
 from streamweave_lab.engine.reconfigure.fitting import config_for_start
 from streamweave_lab.engine.resuming.resume import CheckpointOptions, resume_choice
 from streamweave_lab.engine.starting.given_store import given_store
+from streamweave_lab.helpers.platforms.hosts import in_kernel
 from streamweave_lab.launch.resume import find_resume
-from streamweave_lab.platforms.hosts import in_kernel
 from streamweave_lab.status.losses import leftovers_text
-from streamweave_lab.views.display import hook_this_kernel
+from streamweave_lab.to_jupyter.display import hook_this_kernel
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

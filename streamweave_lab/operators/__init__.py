@@ -26,10 +26,10 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.combining.merge import Merge, Zip
     from streamweave_lab.operators.dead_letters.node import DeadLetters
     from streamweave_lab.operators.expect import Expect
-    from streamweave_lab.operators.frames.map_batches import MapBatches
     from streamweave_lab.operators.keyed.keyed_step import KeyedStep, Timer
     from streamweave_lab.operators.keyed.per_key import PerKey
     from streamweave_lab.operators.map import Filter, FlatMap, Map, MapAsync
+    from streamweave_lab.operators.map_batches.node import MapBatches
     from streamweave_lab.operators.reduce import Reduce
     from streamweave_lab.operators.replay.replay import Replay
     from streamweave_lab.operators.reshaping.assign import Assign
@@ -140,7 +140,7 @@ _NAMES_BY_MODULE = {
     "combining.join": ("IntervalJoin", "WindowJoin"),
     "keyed.keyed_step": ("KeyedStep", "Timer"),
     "set_time": ("SetTime",),
-    "frames.map_batches": ("MapBatches",),
+    "map_batches.node": ("MapBatches",),
     "expect": ("Expect",),
     "map": ("Filter", "FlatMap", "Map", "MapAsync"),
     "combining.merge": ("Merge", "Zip"),

@@ -30,9 +30,9 @@ from streamweave_lab.graph.port import In, Out, Passage, T
 from streamweave_lab.graph.values.casting import cast_value
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.graph.values.shares import allowance, shortfall_text
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.reshaping.base import row_of
-from streamweave_lab.showing import show
 
 Outcome = bool | BaseException | None
 """The result of a rule for an item. None stands for a missing value."""
@@ -307,7 +307,7 @@ class Expect(Node, Passage[T, T], TakesSettings, TakesColumns, Generic[T]):
 def _with_values(columns: Any, cells: RuleCells) -> Any:
     """Do on columns what `RuleCells.rows` does. Raises: NeedsRows."""
     from streamweave_lab.columns.cells import plain_numbers
-    from streamweave_lab.operators.frames.formats import with_cells
+    from streamweave_lab.operators.map_batches.formats import with_cells
 
     for name, reader in cells.readers.items():
         if column_for(name, columns.names) != name:

@@ -28,7 +28,7 @@ from streamweave_lab.graph.fields.settings import Bind, TakesSettings, bound_fun
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import reject_each
 from streamweave_lab.graph.node import Node
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 C = TypeVar("C", bound="Config")
 

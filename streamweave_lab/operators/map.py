@@ -26,9 +26,7 @@ from types import CoroutineType
 from typing import Any, Literal, overload
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, MissingExtraError, user_failure
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import not_awaited_error
 from streamweave_lab.graph.code.definitions import Definitions
@@ -41,12 +39,14 @@ from streamweave_lab.graph.items.stopping import each_item, item_failure, stoppe
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, T
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.platforms import refuse_in_browser
+from streamweave_lab.helpers.showing import show, show_text
 from streamweave_lab.operators.changes.halves import LEFT_OUT, AppliesToHalves, RowOutcome
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.function_base import C, Failed, FunctionNode
 from streamweave_lab.operators.map_process import Outcome, call_each
-from streamweave_lab.platforms import refuse_in_browser
-from streamweave_lab.showing import show, show_text
 
 # The loops below spell out `out.append(…)`, because CPython 3.11 calls a method of a list faster than a bound method
 # that is kept in a variable. They cost 3 % more than a comprehension, which could not say which item failed.

@@ -21,10 +21,10 @@ from typing import TYPE_CHECKING, Any, Literal, Self, cast, overload
 from typing_extensions import TypeVar
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.edges import TakesChanges
+from streamweave_lab.graph.copying.value_shapes import SCALARS, can_change
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.settings import Bind
@@ -32,17 +32,17 @@ from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import I_contra, O_co
+from streamweave_lab.helpers.durations import Duration
 from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.so_far import so_far
+from streamweave_lab.operators.deep_copies.copies import PIECE, returns_copy
+from streamweave_lab.operators.deep_copies.restoring import own_converted, own_dict, own_state
+from streamweave_lab.operators.deep_copies.sent_copies import SentCopies
 from streamweave_lab.operators.function_base import NOT_VALUES, C, Failed, FunctionNode, check_key, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpireBy, keyed_state
 from streamweave_lab.operators.keyed.on_columns.node import KeyedOnColumns
 from streamweave_lab.operators.keyed.running_results import SendsRunningResults
-from streamweave_lab.operators.values.copies import PIECE, returns_copy
-from streamweave_lab.operators.values.restoring import own_converted, own_dict, own_state
-from streamweave_lab.operators.values.sent_copies import SentCopies
-from streamweave_lab.operators.values.value_shapes import SCALARS, can_change
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.folds.reads import (
     goes_by_arrival,

@@ -22,9 +22,9 @@ from streamweave_lab.graph.items.stopping import each_item, item_failure, with_t
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import In, Inlet, Out, T, named_outputs
+from streamweave_lab.helpers.typehints import signature_of
 from streamweave_lab.operators.changes.halves import AppliesToHalves, RowOutcome
 from streamweave_lab.operators.function_base import NOT_VALUES, FunctionNode, check_value, refusing_coroutines
-from streamweave_lab.typehints import signature_of
 
 
 class Route(AppliesToHalves, Inlet[T], TakesSettings, TakesColumns, Generic[T]):

@@ -9,7 +9,6 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Any, TypeVar
 
-from streamweave_lab.durations import Duration, seconds_from_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
@@ -22,6 +21,7 @@ from streamweave_lab.graph.items.stopping import each_item
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.source import TimeOrigin, lag_and_idle_after
+from streamweave_lab.helpers.durations import Duration, seconds_from_zero
 
 T = TypeVar("T")
 

@@ -16,7 +16,6 @@ from copy import copy
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, cast, overload
 
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.edges import TakesChanges
@@ -29,9 +28,12 @@ from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra
 from streamweave_lab.graph.values.node_warnings import warn_once
+from streamweave_lab.helpers.durations import Duration
 from streamweave_lab.operators.changes.indexed_rows import MANY_ROWS_OF_A_KEY, IndexedRows, dealt_rows
 from streamweave_lab.operators.changes.placing import key_of_changes
 from streamweave_lab.operators.collected.items import CollectedItems, CollectedTable
+from streamweave_lab.operators.contents.tabular import Tabular
+from streamweave_lab.operators.deep_copies.copies import returns_copy
 from streamweave_lab.operators.function_base import NOT_VALUES, C, FunctionNode, check_value, is_async
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.expiry import ExpireBy, keyed_state
@@ -39,8 +41,6 @@ from streamweave_lab.operators.keyed.table import GrowingList, HasTables, StateT
 from streamweave_lab.operators.newest.by_key import NewestByKey
 from streamweave_lab.operators.newest.rule import Newest
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.operators.values.tabular import Tabular
 
 if TYPE_CHECKING:
     from typing_extensions import TypeVar

@@ -17,7 +17,6 @@ from hashlib import blake2b
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Bound, Facts, Read
@@ -27,17 +26,18 @@ from streamweave_lab.graph.items.stopping import item_failure, with_times
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns
 from streamweave_lab.graph.port import Out, T
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
+from streamweave_lab.helpers.showing import instant
 from streamweave_lab.operators.combining.holding import HoldingNode, check_at_least_one
 from streamweave_lab.operators.contents.facts import Fact, Held, Parts
+from streamweave_lab.operators.deep_copies.copies import returns_copy
+from streamweave_lab.operators.deep_copies.restoring import own_dict
+from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpireBy, keyed_state
 from streamweave_lab.operators.keyed.on_columns.node import KeyedOnColumns
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.operators.values.exact_time import plus
-from streamweave_lab.operators.values.restoring import own_dict
 from streamweave_lab.operators.windows.on_columns import few_rows
-from streamweave_lab.showing import instant
 
 if TYPE_CHECKING:
     from streamweave_lab.operators.keyed.on_columns.batch import KeyedBatch

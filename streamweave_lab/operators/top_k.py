@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, overload
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.edges import TakesChanges
@@ -27,10 +26,14 @@ from streamweave_lab.graph.port import I_contra
 from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
 from streamweave_lab.graph.values.node_warnings import note_tie, wants_ties
 from streamweave_lab.graph.values.ordering import UnorderedError, check_order, check_orders
+from streamweave_lab.helpers.durations import Duration
 from streamweave_lab.operators.changes.placing import key_of_changes
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Held, Items
 from streamweave_lab.operators.contents.state_views import StateView
+from streamweave_lab.operators.contents.tabular import Tabular
+from streamweave_lab.operators.deep_copies.copies import returns_copy
+from streamweave_lab.operators.deep_copies.restoring import own_dict, used_up
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpireBy, dealt_ages, keyed_state
@@ -42,9 +45,6 @@ from streamweave_lab.operators.newest.key_times import NO_ITEM, dealt_times
 from streamweave_lab.operators.newest.node import KeepsNewest
 from streamweave_lab.operators.newest.rule import Newest, is_deletion
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.operators.values.restoring import own_dict, used_up
-from streamweave_lab.operators.values.tabular import Tabular
 from streamweave_lab.operators.windows.on_columns.few_rows import times_for
 
 if TYPE_CHECKING:

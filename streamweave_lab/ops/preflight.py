@@ -22,7 +22,6 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Any, Self, cast
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.asked_class import class_of_nodes
 from streamweave_lab.config.messages import ExternalProblem, TransientProblem, all_transient
 from streamweave_lab.config.model import Config, NoSettings, overridden_in
@@ -36,7 +35,8 @@ from streamweave_lab.errors import ConfigError, NotRunningError, StateError, use
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, configure_node
-from streamweave_lab.showing import show_error
+from streamweave_lab.helpers.clock import VirtualClock
+from streamweave_lab.helpers.showing import show_error
 from streamweave_lab.state.find_store import StoreOrPlace
 from streamweave_lab.state.outages import impatiently, is_locked_or_away, problem_code
 from streamweave_lab.state.savepoint_returns import has_gone_back

@@ -22,17 +22,17 @@ from math import inf, isinf
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.platforms.hosts import in_kernel
-from streamweave_lab.showing import how_many, instant, printable_line, some_of
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.platforms.hosts import in_kernel
+from streamweave_lab.helpers.showing import how_many, instant, printable_line, some_of
+from streamweave_lab.helpers.threads import soon_on
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.incidents.standing import incidents_of
 from streamweave_lab.status.incidents.texts import headline_of
 from streamweave_lab.status.losses import losses_text
 from streamweave_lab.status.shards.parts import stands_by
-from streamweave_lab.threads import soon_on
 
 # The environment variables that systemd sets.
 SOCKET = "NOTIFY_SOCKET"

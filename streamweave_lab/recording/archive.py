@@ -9,12 +9,12 @@ from dataclasses import replace
 from threading import Lock
 from typing import Protocol
 
+from streamweave_lab.helpers.threads import in_thread
 from streamweave_lab.recording.in_memory import RecordInMemory
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.recording.reading import Record, RecordedRun, read_from_storage
 from streamweave_lab.recording.timeline import Timeline, moment_in, timeline_of
 from streamweave_lab.state.record_storage import RecordStorage
-from streamweave_lab.threads import in_thread
 
 _THREAD = "streamweave timeline"
 

@@ -23,6 +23,7 @@ from math import inf
 from pathlib import Path
 
 from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.helpers.showing import how_many, instant, show
 from streamweave_lab.recording.entries import (
     EVENT,
     MOMENT,
@@ -41,7 +42,6 @@ from streamweave_lab.recording.points import Point, points_in
 from streamweave_lab.recording.recorder import IDLE_SECONDS
 from streamweave_lab.recording.starts import starts_in
 from streamweave_lab.recording.writer import wait_for_last_writes
-from streamweave_lab.showing import how_many, instant, show
 from streamweave_lab.state.file_errors import store_error
 from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.lease import is_recent, process_identity

@@ -20,9 +20,9 @@ from dataclasses import replace
 from math import inf
 from threading import Lock
 
-from streamweave_lab.actor import SIGNAL_BY_ACTOR
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.platforms.background import Pauses, Wakeup, keep_working
+from streamweave_lab.helpers.actor import SIGNAL_BY_ACTOR
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.platforms.background import Pauses, Wakeup, keep_working
 from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MEMORY, MOMENT, PIN, ROUTINE, RecordEntry
 from streamweave_lab.recording.in_memory import RecordInMemory
 from streamweave_lab.recording.moments import history_of, shortened

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from streamweave_lab.grouping import totals
+from streamweave_lab.helpers.grouping import totals
 from streamweave_lab.recording.entries import (
     VERSION,
     RecordEntry,

@@ -16,7 +16,7 @@ import socket
 from dataclasses import replace
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.recording.entries import (
     HEARTBEAT,
     VERSION,

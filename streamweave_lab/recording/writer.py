@@ -18,12 +18,12 @@ from dataclasses import dataclass, replace
 from threading import Condition, Thread
 from weakref import WeakSet
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import byte_size, show_error, show_text
 from streamweave_lab.recording.entries import HEARTBEAT, RecordEntry
 from streamweave_lab.recording.segments import SegmentLog
 from streamweave_lab.recording.thinning import thin_by_half
-from streamweave_lab.showing import byte_size, show_error, show_text
 from streamweave_lab.state.file_errors import error_text
 from streamweave_lab.state.record_storage import RecordStorage
 from streamweave_lab.status.incidents.memory import Memory

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Self
 
 from streamweave_lab.errors import MissingExtraError
-from streamweave_lab.extras import MODULES
+from streamweave_lab.helpers.extras import MODULES
 from streamweave_lab.runbooks import cluster_orders
 from streamweave_lab.runbooks.drill import FireDrill
 from streamweave_lab.runbooks.programs import postgres

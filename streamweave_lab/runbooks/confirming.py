@@ -15,8 +15,8 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from streamweave_lab.errors import RemoteError
-from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis, FoundCause, diagnose
-from streamweave_lab.runbooks.diagnosis.causes import PROCESS_CAUSES, STOPPING_CAUSES
+from streamweave_lab.runbooks.diagnose import Cause, Diagnosis, FoundCause, diagnose
+from streamweave_lab.runbooks.diagnose.causes import PROCESS_CAUSES, STOPPING_CAUSES
 from streamweave_lab.runbooks.incident import Incident, Output, ProposedCommands, masked
 from streamweave_lab.runbooks.trend import check_watch_seconds
 from streamweave_lab.status.document import Status

@@ -16,9 +16,9 @@ import shlex
 from contextlib import suppress
 from textwrap import indent
 
+from streamweave_lab.helpers.showing import printable
 from streamweave_lab.runbooks.incident import Incident, ProposedCommands
 from streamweave_lab.runbooks.waiting import WAIT_SECONDS
-from streamweave_lab.showing import printable
 from streamweave_lab.status.advice import Advice, AdviceTrial, Effect, advice_in
 from streamweave_lab.status.advice.offer import Cause, command_line, is_in_force
 from streamweave_lab.status.document import Status

@@ -20,8 +20,8 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.showing import printable
 from streamweave_lab.recording.reading import SeveralGraphsError
-from streamweave_lab.showing import printable
 from streamweave_lab.status.ending import end_of_event
 from streamweave_lab.status.older import event_code, printed_code, printed_refusal
 from streamweave_lab.status.run_end import RunEnd, as_killed

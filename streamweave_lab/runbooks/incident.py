@@ -25,9 +25,9 @@ from tempfile import TemporaryFile
 
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.errors import StreamweaveError, UnreachableError
+from streamweave_lab.helpers.masking.undeclared_secrets import NAME
 from streamweave_lab.http.client import client
 from streamweave_lab.http.client.remote_run import RemoteRun, attach, read_status
-from streamweave_lab.masking.undeclared_secrets import NAME
 from streamweave_lab.runbooks.waiting import WAIT_SECONDS, wait_until
 from streamweave_lab.status.document import Status
 

@@ -19,7 +19,7 @@ from streamweave_lab.errors import ConfigError, RemoteError, UnreachableError
 from streamweave_lab.http.client import client
 from streamweave_lab.http.client.remote_run import RemoteRun, attach, read_status
 from streamweave_lab.ops.metrics.series_limit import FOLDED
-from streamweave_lab.runbooks.diagnosis.gathering import obstacle_of
+from streamweave_lab.runbooks.diagnose.gathering import obstacle_of
 from streamweave_lab.runbooks.incident import Incident
 from streamweave_lab.status.incidents.incident import Edit
 

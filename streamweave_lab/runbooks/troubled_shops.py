@@ -13,11 +13,11 @@ import asyncio
 from math import inf
 from pathlib import Path
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import live
 from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import END, Poll, Source, Wait
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.operators import Count, DeadLetters, Deduplicate, Expect, Lookup, Map, MapAsync, Route, count
 from streamweave_lab.operators.windows.sizes import Tumbling
 from streamweave_lab.operators.windows.window import Window

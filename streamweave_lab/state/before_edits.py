@@ -15,9 +15,9 @@ from datetime import UTC, datetime
 from threading import RLock
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import byte_size, show
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import byte_size, show
 from streamweave_lab.state.savepoints import (
     KEPT_PREFIX,
     Savepoint,

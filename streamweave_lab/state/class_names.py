@@ -11,13 +11,13 @@ import sys
 from types import FunctionType
 from typing import Final
 
-from streamweave_lab.installation import PACKAGE
+from streamweave_lab.helpers.installation import PACKAGE
 from streamweave_lab.state.moved_modules import MOVED_MODULES
 
 _PUBLIC: Final = (PACKAGE, f"{PACKAGE}.connectors", f"{PACKAGE}.testing")
 
 FIRST_NAMES: Final = {
-    "clock:Clock": "streamweave_lab.clock:Clock",
+    "clock:Clock": "streamweave_lab.helpers.clock:Clock",
     "cluster.run:ClusterRun": "streamweave_lab.cluster.cluster_run:ClusterRun",
     "cluster.spread:EdgePlan": "streamweave_lab.cluster.plan.spread:EdgePlan",
     "cluster.spread:SpreadPlan": "streamweave_lab.cluster.plan.spread:SpreadPlan",
@@ -96,8 +96,8 @@ FIRST_NAMES: Final = {
     "engine.core.channel:Channel": "streamweave_lab.engine.core.channel:Channel",
     "engine.core.lateness.gauge:Gauge": "streamweave_lab.engine.core.event_time.lateness.gauge:Gauge",
     "engine.core.reopening:Reopening": "streamweave_lab.engine.core.failures.reopening:Reopening",
-    "engine.actor:Actor": "streamweave_lab.actor:Actor",
-    "engine.actor:acting": "streamweave_lab.actor:acting",
+    "engine.actor:Actor": "streamweave_lab.helpers.actor:Actor",
+    "engine.actor:acting": "streamweave_lab.helpers.actor:acting",
     "engine.core.state_log:StateLog": "streamweave_lab.engine.core.snapshots.changed_keys:StateLog",
     "engine.checkpoints:UnkeptError": "streamweave_lab.engine.checkpoints.writer:UnkeptError",
     "engine.epochs:Awaited": "streamweave_lab.engine.lifecycle:PendingBarrier",
@@ -106,7 +106,7 @@ FIRST_NAMES: Final = {
     "engine.protocol:Run": "streamweave_lab.engine.protocol:Run",
     "engine.queue:Queue": "streamweave_lab.engine.queue:Queue",
     "engine.registry:runs": "streamweave_lab.engine.registry:runs",
-    "engine.rehearse:Rehearsal": "streamweave_lab.engine.resuming.rehearsal:Rehearsal",
+    "engine.rehearse:Rehearsal": "streamweave_lab.engine.resuming.trials.rehearsal:Rehearsal",
     "engine.events.item_cells:ItemCell": "streamweave_lab.engine.events.item_cells:ItemCell",
     "engine.previewing.answer:Changed": "streamweave_lab.engine.previewing.answer:Changed",
     "engine.previewing.answer:Preview": "streamweave_lab.engine.previewing.answer:Preview",
@@ -125,7 +125,7 @@ FIRST_NAMES: Final = {
     "engine.questions.going_back:Place": "streamweave_lab.engine.questions.going_back:Place",
     "engine.questions.going_back:Places": "streamweave_lab.engine.questions.going_back:Places",
     "engine.run:LocalRun": "streamweave_lab.engine.local_run:LocalRun",
-    "engine.shadow:Shadow": "streamweave_lab.engine.resuming.shadow:Shadow",
+    "engine.shadow:Shadow": "streamweave_lab.engine.resuming.trials.shadow:Shadow",
     "engine.status:AwaitedStatus": "streamweave_lab.status.document:AwaitedStatus",
     "engine.status:CheckpointStatus": "streamweave_lab.status.document:CheckpointStatus",
     "engine.status:ConfigStatus": "streamweave_lab.status.document:ConfigStatus",
@@ -226,7 +226,7 @@ FIRST_NAMES: Final = {
     "operators.quantiles:quantiles": "streamweave_lab.operators.windows.folds.quantiles:quantiles",
     "operators.replay:Replay": "streamweave_lab.operators.replay.replay:Replay",
     "operators.retry:Retry": "streamweave_lab.operators.clocked.retry:Retry",
-    "operators.frames.map_batches:MapBatches": "streamweave_lab.operators.frames.map_batches:MapBatches",
+    "operators.frames.map_batches:MapBatches": "streamweave_lab.operators.map_batches.node:MapBatches",
     "operators.rolling.rolling:Rolling": "streamweave_lab.operators.rolling.rolling:Rolling",
     "operators.rolling.rolling:previous": "streamweave_lab.operators.rolling.rolling:previous",
     "operators.route:Route": "streamweave_lab.operators.route:Route",
@@ -264,7 +264,7 @@ FIRST_NAMES: Final = {
     "ops.logs.settings:LogSettings": "streamweave_lab.ops.logs.settings:LogSettings",
     "ops.metrics.telemetry:Export": "streamweave_lab.ops.metrics.otel:Export",
     "ops.server:Server": "streamweave_lab.http.server.server:Server",
-    "progress.seconds:NotSecondsError": "streamweave_lab.durations:NotSecondsError",
+    "progress.seconds:NotSecondsError": "streamweave_lab.helpers.durations:NotSecondsError",
     "progress.window:Calendar": "streamweave_lab.operators.windows.calendar:Calendar",
     "progress.window:Counting": "streamweave_lab.operators.windows.sizes:Counting",
     "progress.window:ProcessingTime": "streamweave_lab.operators.windows.sizes:ProcessingTime",

@@ -66,6 +66,8 @@ class Committing:
     calls `committed` too, but saves nothing.
     """
 
+    _acts_on_commits = True
+    """Read by `Part.copy`, which lies below this package."""
     _link: CommitLink | None = None
     """Set by the run; None outside a run."""
 

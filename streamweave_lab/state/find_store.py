@@ -9,7 +9,7 @@ import os
 from pathlib import Path
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.store import Store
 
 PLACES = (

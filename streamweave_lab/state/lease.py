@@ -27,8 +27,8 @@ from typing import Any, ClassVar
 from uuid import uuid4
 from weakref import WeakValueDictionary
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StoreHeldError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.file_errors import store_error
 from streamweave_lab.state.store import Checkpoint, Info
 from streamweave_lab.state.store_lock import turn

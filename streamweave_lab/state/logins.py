@@ -13,9 +13,9 @@ from pydantic import SecretStr
 
 from streamweave_lab.config.secrets import revealed
 from streamweave_lab.errors import AwayError, ServerError, user_failure
-from streamweave_lab.network_errors import http_status_of
+from streamweave_lab.helpers.network_errors import http_status_of
+from streamweave_lab.helpers.tracebacks.own_line import own_place
 from streamweave_lab.state.outages import may_pass
-from streamweave_lab.tracebacks.own_line import own_place
 
 
 class LoginFunction(SecretStr):

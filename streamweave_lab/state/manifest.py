@@ -13,7 +13,7 @@ from hashlib import sha256
 from typing import Any
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.installation import VERSION, upgrade_advice
+from streamweave_lab.helpers.installation import VERSION, upgrade_advice
 from streamweave_lab.state.pieces import Pieces
 from streamweave_lab.state.spool import SpoolSpan
 from streamweave_lab.state.store import FORMAT_VERSION, Checkpoint, EncodedState, Info, NewerFormatError, stored_state

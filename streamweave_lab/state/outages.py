@@ -20,9 +20,9 @@ from dataclasses import dataclass
 from math import inf
 from threading import Event
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import AwayError, ServerError, StateError
-from streamweave_lab.network_errors import is_connection_error
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.network_errors import is_connection_error
 from streamweave_lab.state.file_errors import causes_of, is_disk_full, is_outage, stated_code
 
 # --- How long a store may block ---

@@ -20,9 +20,9 @@ from dataclasses import dataclass, replace
 from threading import RLock
 from typing import Any, cast
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.codec import deltas
 from streamweave_lab.state.find_store import StoreOrPlace, as_store
 from streamweave_lab.state.pieces import cut_up, takes_pieces

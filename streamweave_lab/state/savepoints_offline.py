@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.savepoint_returns import given_up_by, note_return, returns_of
 from streamweave_lab.state.savepoints import (
     RESTORED,

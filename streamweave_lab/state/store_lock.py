@@ -13,9 +13,9 @@ from contextlib import contextmanager
 from threading import Lock, RLock
 from typing import TypeVar
 
+from streamweave_lab.helpers.threads import in_thread
 from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.outages import BRIEFLY_MS, may_wait
-from streamweave_lab.threads import in_thread
 
 T = TypeVar("T")
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from threading import Event
 from typing import IO, Any
 
-from streamweave_lab.platforms import flock
+from streamweave_lab.helpers.platforms import flock
 
 _PAUSE_SECONDS = 0.02
 _TRIES = 50

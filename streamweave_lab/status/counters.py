@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple, TypeVar
 
-from streamweave_lab.grouping import totals
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.grouping import totals
+from streamweave_lab.helpers.showing import how_many
 
 Name = TypeVar("Name", bound=str)
 

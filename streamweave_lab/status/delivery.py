@@ -14,7 +14,7 @@ from typing import NamedTuple
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.supervision import guarantee_under
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.status.outside import Delivery
 
 ONCE = "effectively once"

@@ -23,7 +23,7 @@ from typing import Any, Literal, Self, TypeVar
 from pydantic import BaseModel, ConfigDict, computed_field
 
 from streamweave_lab.graph.split_facts import SplitState
-from streamweave_lab.showing import how_many, printable, raised_where
+from streamweave_lab.helpers.showing import how_many, printable, raised_where
 from streamweave_lab.status.condition import ReasonCause
 from streamweave_lab.status.full_slots import FullSlots
 from streamweave_lab.status.incidents.incident import IncidentStatus

@@ -14,11 +14,11 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
-from streamweave_lab.showing import duration
+from streamweave_lab.helpers.showing import duration
+from streamweave_lab.helpers.tracebacks.own_line import CodeOwner, frames_in, owner_of
 from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.losses import advice_of, by_the_end, losses_text
 from streamweave_lab.status.run_end import RunEnd
-from streamweave_lab.tracebacks.own_line import CodeOwner, frames_in, owner_of
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EventStatus, Status

@@ -16,8 +16,8 @@ from dataclasses import dataclass, field, replace
 from html import escape
 from typing import Any
 
-from streamweave_lab.platforms.hosts import styled
-from streamweave_lab.showing import how_many, printable, show
+from streamweave_lab.helpers.platforms.hosts import styled
+from streamweave_lab.helpers.showing import how_many, printable, show
 from streamweave_lab.status.advice import Advice, advice_in
 from streamweave_lab.status.condition import Condition
 from streamweave_lab.status.diagnosis.causes import (

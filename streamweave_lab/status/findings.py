@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from math import ceil
 
-from streamweave_lab.grouping import grouped
-from streamweave_lab.showing import duration, how_many
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import duration, how_many
 from streamweave_lab.status.condition import Condition
 from streamweave_lab.status.diagnosis.conditions import Topic, conditions_of
 from streamweave_lab.status.document import EventStatus, NodeStatus, Status, WorkAhead

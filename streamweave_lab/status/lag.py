@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from streamweave_lab.showing import duration
+from streamweave_lab.helpers.showing import duration
 from streamweave_lab.status.document import NodeStatus
 from streamweave_lab.status.outside import SplitLag
 from streamweave_lab.status.signals.overview import time_text

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.lateness.figures import LateFigures
 
 LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped", "node.partly_late"})

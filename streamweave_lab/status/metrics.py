@@ -18,7 +18,7 @@ from typing import Any, Literal, get_args
 
 from streamweave_lab.graph.drawing.shape import split_port
 from streamweave_lab.graph.split_facts import SplitState
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.status.counters import COUNTERS
 from streamweave_lab.status.document import RunState, ShardState, Status
 from streamweave_lab.status.ending import how_ended

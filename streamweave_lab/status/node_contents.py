@@ -10,8 +10,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from html import escape
 
-from streamweave_lab.platforms.hosts import styled
-from streamweave_lab.showing import how_many, printable
+from streamweave_lab.helpers.platforms.hosts import styled
+from streamweave_lab.helpers.showing import how_many, printable
 
 
 @dataclass(frozen=True)

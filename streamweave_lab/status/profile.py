@@ -12,9 +12,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from html import escape
 
-from streamweave_lab.grouping import grouped, totals
-from streamweave_lab.platforms.hosts import styled
-from streamweave_lab.showing import printable
+from streamweave_lab.helpers.grouping import grouped, totals
+from streamweave_lab.helpers.platforms.hosts import styled
+from streamweave_lab.helpers.showing import printable
 
 _MAX_LINES = 30
 _MIN_SHARE = 0.005

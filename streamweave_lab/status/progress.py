@@ -12,8 +12,8 @@ from collections.abc import Iterable, Mapping
 from math import inf
 from typing import NamedTuple
 
-from streamweave_lab.grouping import grouped
-from streamweave_lab.showing import duration, how_many
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import duration, how_many
 from streamweave_lab.status.document import ProgressStatus, Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.work import Input, Stage, Work, inputs_in, stages_in, work_done

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from streamweave_lab.showing import byte_size, duration, instant, printable
+from streamweave_lab.helpers.showing import byte_size, duration, instant, printable
 
 _NOTABLE_MEMORY_GROWTH = 1.5
 """Memory is said to have grown from this factor on."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
 

@@ -22,8 +22,8 @@ from streamweave_lab.engine.starting.calling_thread import run_here
 from streamweave_lab.errors import RemoteError, RunFailedError, StateError, StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import END, Poll, Since, Source, Wait
+from streamweave_lab.helpers.showing import show, show_error
 from streamweave_lab.operators import Count, Map, Reduce
-from streamweave_lab.showing import show, show_error
 from streamweave_lab.state.stores.sqlite import SqliteStore
 from streamweave_lab.testing.destination_checks import as_sink
 

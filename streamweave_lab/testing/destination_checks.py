@@ -25,11 +25,11 @@ from typing import Any, NamedTuple
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import how_many, show
+from streamweave_lab.helpers.showing import how_many, show
+from streamweave_lab.helpers.threads import in_thread, outcome_of
 from streamweave_lab.state.outages import may_pass
 from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing.drive import Drive
-from streamweave_lab.threads import in_thread, outcome_of
 
 _BATCHES = 3
 """Into how many commits the items are divided."""

@@ -19,11 +19,11 @@ from types import TracebackType
 from typing import Literal, Self, TypeVar, get_args
 from weakref import WeakKeyDictionary
 
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.core.interfaces import ScheduledCall
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.replacing.replace_run import on_loop_of
+from streamweave_lab.engine.resuming.replacing.replace_run import on_loop_of
 from streamweave_lab.errors import DrillRefusedError, IllegalMoveError
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
 from streamweave_lab.testing.faults import FAULTS, Fault
 
 __all__ = ["FAULTS", "KINDS", "Drill", "Fault", "Kind", "begin", "under_way"]

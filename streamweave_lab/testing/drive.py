@@ -18,12 +18,12 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.node import Node, configure_node
 from streamweave_lab.graph.own_names import OwnNames
+from streamweave_lab.helpers.clock import VirtualClock
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
 
 
 class Drive(OwnNames):  # the base keeps the names in a user's subclass apart from those that later releases add

@@ -14,12 +14,12 @@ import threading
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.engine.core.runners.gate import TurnGate
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.watchers.watcher import Process, Watcher
 from streamweave_lab.errors import DrilledError, DrillRefusedError
 from streamweave_lab.graph.node import Sink
+from streamweave_lab.helpers.clock import VirtualClock
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import ScheduledCall

@@ -15,7 +15,6 @@ from collections.abc import Callable, Coroutine
 from random import Random
 from typing import Any
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.event_loop import HURRIED, RUNNING, HostedRun, LoopScheduler, install_scheduler
@@ -23,6 +22,7 @@ from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.starting.calling_thread import running_loop_set_aside
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.state.find_store import StoreOrPlace
 
 _TICK = 1e-6

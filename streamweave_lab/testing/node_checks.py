@@ -22,17 +22,17 @@ from random import Random
 from typing import Any, NamedTuple
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.core.event_time.item_watermarks import needs_each_watermark
 from streamweave_lab.engine.core.event_time.watermarks import Watermarker
-from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
 from streamweave_lab.engine.core.snapshots.outer_state import watching_trial
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.copying.containers import IMMUTABLE_TYPES
+from streamweave_lab.graph.copying.first_values import throwaway_copy
 from streamweave_lab.graph.fields.settings import defaults_of, problems_with, settings_of
-from streamweave_lab.graph.items.copying import IMMUTABLE_TYPES
 from streamweave_lab.graph.node import Node
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.codec import codec
 from streamweave_lab.testing.drive import Drive
 from streamweave_lab.testing.equality import are_equal

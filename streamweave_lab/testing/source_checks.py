@@ -18,15 +18,15 @@ from contextlib import closing
 from types import coroutine
 from typing import Any, NamedTuple
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import configure_node
 from streamweave_lab.graph.source import END, AsyncSource, Since, Source, Wait
-from streamweave_lab.operators.values.copies import copy_state
-from streamweave_lab.showing import show_error
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.showing import show_error
+from streamweave_lab.operators.deep_copies.copies import copy_state
 from streamweave_lab.state.store import EncodedState
 from streamweave_lab.testing.drive import Drive
 from streamweave_lab.testing.equality import are_equal

@@ -21,8 +21,8 @@ from itertools import accumulate
 from typing import Any
 
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.helpers.extras import needing
 from streamweave_lab.testing.random_nodes import Grain, Notes, Vertex, VertexEdge, comparable, draw_node, evaluate
 
 with needing("sw.testing.strategies", "hypothesis"):

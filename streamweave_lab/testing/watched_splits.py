@@ -12,7 +12,7 @@ from typing import Any
 
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connector_base.splits.source import SplitSource
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.testing.equality import are_equal
 
 

@@ -7,7 +7,7 @@ import streamweave_lab as sw
 from streamweave_lab.columns.batch import Block, Columns
 from streamweave_lab.columns.copied import ArrowBlock
 from streamweave_lab.graph.items.stopping import Stopper
-from streamweave_lab.operators.frames import calls
+from streamweave_lab.operators.map_batches import calls
 from streamweave_lab.testing import Drive
 
 

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from streamweave_lab import END, Source, Wait
-from streamweave_lab.clock import VirtualClock
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.testing import Drive
 
 

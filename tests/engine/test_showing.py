@@ -13,7 +13,7 @@ import pandas as pd
 import pytest
 
 from streamweave_lab.errors import show, show_error, user_failure
-from streamweave_lab.showing import instant, show_briefly, show_text, show_traceback
+from streamweave_lab.helpers.showing import instant, show_briefly, show_text, show_traceback
 
 
 class Detached:

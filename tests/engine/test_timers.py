@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.connectors import Lines
 from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.timers import LoopTimer, delays_until, sleep_until
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, VirtualClock
 from tests.waiting import until
 
 WAIT = 0.02

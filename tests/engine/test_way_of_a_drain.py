@@ -56,7 +56,7 @@ def test_a_quick_drain_makes_one_status_and_besides_it_passes_at_most_33_files_w
 
     run_virtual(main())
     # A real drain has no virtual loop or clock. The way through masking depends on the environment.
-    of_the_test = ("clock.py", "engine/starting/", "masking/", "testing/")
+    of_the_test = ("helpers/clock.py", "engine/starting/", "helpers/masking/", "testing/")
     visits = [file for file, _ in groupby(file for file in way.files if not file.startswith(of_the_test))]
     files = set(visits)
     assert way.statuses == 1

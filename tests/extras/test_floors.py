@@ -12,9 +12,9 @@ import pytest
 from packaging.requirements import Requirement
 
 import streamweave_lab as sw
-from streamweave_lab import installation
 from streamweave_lab.errors import MissingExtraError
-from streamweave_lab.extras import MODULES, if_installed, needing, too_old
+from streamweave_lab.helpers import installation
+from streamweave_lab.helpers.extras import MODULES, if_installed, needing, too_old
 from tests.extras.alone import own_requirements
 
 Install = Callable[..., None]

@@ -14,8 +14,8 @@ import pytest
 from packaging.requirements import Requirement
 
 import streamweave_lab as sw
-from streamweave_lab import installation
-from streamweave_lab.extras import MODULES
+from streamweave_lab.helpers import installation
+from streamweave_lab.helpers.extras import MODULES
 from tests.extras.alone import run
 
 ROOT = Path(__file__).parents[2]

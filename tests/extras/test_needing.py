@@ -7,7 +7,7 @@ import pytest
 from packaging.utils import canonicalize_name
 
 from streamweave_lab.errors import MissingExtraError
-from streamweave_lab.extras import MODULES, needing
+from streamweave_lab.helpers.extras import MODULES, needing
 from tests.extras.alone import PROJECT, brought_modules, own_requirements
 from tests.messages import wording
 from tests.sketches import needs_sketches

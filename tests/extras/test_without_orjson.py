@@ -9,7 +9,7 @@ import pytest
 from jupyter_client.session import json_packer, orjson_packer
 
 from streamweave_lab.jupyter.tables.widget import widget_for
-from streamweave_lab.tables.rows import Query
+from streamweave_lab.tables_and_charts.rows import Query
 from tests.jupyter.charts.page import Page, holding
 
 ODD = [nan, inf, -inf, 1e308, -1e308, 10**30, Decimal("NaN"), datetime(2024, 3, 1, tzinfo=UTC), b"\xff", {1: nan}]

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from streamweave_lab.showing import printable, printable_json, printable_line
+from streamweave_lab.helpers.showing import printable, printable_json, printable_line
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.connectors.messages.formats import takes_context
 from streamweave_lab.errors import GraphError
-from streamweave_lab.typehints import annotations_of, as_written, evaluated, hints_of, signature_of
+from streamweave_lab.helpers.typehints import annotations_of, as_written, evaluated, hints_of, signature_of
 
 if TYPE_CHECKING:
     from decimal import Decimal as Money

@@ -29,8 +29,8 @@ from streamweave_lab.http.client.remote_run import attach
 from streamweave_lab.http.server import routes as app
 from streamweave_lab.http.server import table_threads
 from streamweave_lab.jupyter.tables.live import PageView
-from streamweave_lab.tables.remote import values
-from streamweave_lab.tables.rows import Query
+from streamweave_lab.tables_and_charts.remote import values
+from streamweave_lab.tables_and_charts.rows import Query
 from tests.http.helpers import NO_TLS, TOKEN, Process
 from tests.jupyter.charts.page import Page
 from tests.messages import mentions, wording

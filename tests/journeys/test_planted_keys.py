@@ -16,9 +16,9 @@ from pydantic import BaseModel, SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.masking.hiding import MASK
+from streamweave_lab.helpers.masking.hiding import MASK
 from streamweave_lab.ops.logs.logs import log_to
-from streamweave_lab.runbooks.diagnosis.gathering import diagnose
+from streamweave_lab.runbooks.diagnose.gathering import diagnose
 from tests.cluster.forked import forked_workers
 from tests.jupyter.conftest import Kernel
 

@@ -13,7 +13,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.jupyter.charts import chart
 from streamweave_lab.jupyter.tables import widget
-from streamweave_lab.tables.rows import Query
+from streamweave_lab.tables_and_charts.rows import Query
 from tests.jupyter.charts.page import Page as ChartPage
 from tests.jupyter.tables.test_sink_widget import Page as TablePage
 from tests.jupyter.tables.test_sink_widget import on_a_loop

@@ -7,8 +7,8 @@ from itertools import islice
 import httpx
 import pytest
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.examples import LiveFeed
+from streamweave_lab.helpers.clock import VirtualClock
 
 
 @contextmanager

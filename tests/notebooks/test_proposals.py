@@ -12,9 +12,10 @@ from click.testing import CliRunner
 
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main
-from streamweave_lab.runbooks import Incident, confirming, diagnosis, orders, questions, shards, troubled_shops
+from streamweave_lab.runbooks import Incident, confirming, orders, questions, shards, troubled_shops
+from streamweave_lab.runbooks import diagnose as diagnosis
 from streamweave_lab.runbooks.catalog import RUNBOOKS
-from streamweave_lab.runbooks.diagnosis import Cause, Observations, judge
+from streamweave_lab.runbooks.diagnose import Cause, Observations, judge
 from streamweave_lab.runbooks.incident import Output
 from streamweave_lab.runbooks.waiting import wait_until
 from tests.notebooks.cells import proposed, write_settings

@@ -14,7 +14,7 @@ from streamweave_lab.errors import UnreachableError
 from streamweave_lab.runbooks import Incident, orders, troubled_shops
 from streamweave_lab.runbooks.confirming import examine
 from streamweave_lab.runbooks.cure import Cure
-from streamweave_lab.runbooks.diagnosis import Cause
+from streamweave_lab.runbooks.diagnose import Cause
 from streamweave_lab.runbooks.questions import folded_nodes, obstacle
 from streamweave_lab.runbooks.trend import Over, Trend
 from streamweave_lab.runbooks.waiting import wait_until

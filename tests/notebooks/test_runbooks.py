@@ -17,7 +17,7 @@ from nbclient import NotebookClient
 from streamweave_lab.http.server.access import Limits
 from streamweave_lab.runbooks import catalog
 from streamweave_lab.runbooks.catalog import NOTEBOOK_OF
-from streamweave_lab.runbooks.diagnosis import Cause
+from streamweave_lab.runbooks.diagnose import Cause
 from streamweave_lab.runbooks.faults import start_drill
 from streamweave_lab.runbooks.waiting import wait_until
 from streamweave_lab.status.catalogue.table import ALERTS

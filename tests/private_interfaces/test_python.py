@@ -24,7 +24,7 @@ from streamweave_lab.cluster.plan import keys
 from streamweave_lab.engine.profiling.waits import _awaited_by
 from streamweave_lab.engine.starting.calling_thread import running_loop_set_aside
 from streamweave_lab.graph.checks.user_functions import kind_of
-from streamweave_lab.tracebacks import script_end
+from streamweave_lab.helpers.tracebacks import script_end
 
 
 def test_a_loop_takes_its_due_callbacks_from_the_front_of_ready():

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.testing.loop import run_virtual
 from tests.promises.stored import unpack, versions_with
 from tests.promises.write_edits import ALL, graph_of

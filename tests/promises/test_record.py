@@ -6,7 +6,7 @@ import tarfile
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.runbooks.diagnosis import diagnose
+from streamweave_lab.runbooks.diagnose import diagnose
 from tests.promises.stored import STORED, extract_all, versions_with
 from tests.recording.shop import ended, shop
 

@@ -4,7 +4,7 @@ from random import Random
 from typing import Any
 
 from streamweave_lab.engine.reconfigure.fitting import config_for_start
-from tests.cluster.moving.stages import Journey, Stage
+from tests.cluster.resuming.moving.stages import Journey, Stage
 from tests.random_graphs.plan import Plan
 from tests.random_graphs.watching import CountedClock
 

@@ -34,7 +34,7 @@ _TINY_THRESHOLDS = {
     "operators.keyed.keyed_step": {"_KEYS_TOUCHED_AT_ONCE": 3},
     "operators.keyed.table": {"_KEYS_AT_ONCE": 5, "_FEW_KEYS": 4},
     "operators.reduce": {"PIECE": 40},
-    "operators.values.copies": {"PIECE": 40, "_CHUNK": 4},
+    "operators.deep_copies.copies": {"PIECE": 40, "_CHUNK": 4},
     "operators.windows.counting": {"_SPARE_HEAP_ENTRIES": 2},
     "operators.windows.on_columns.few_rows": {"FEWEST_ROWS": 3, "FEWEST_COPIES": 8, "_CACHED_ROWS": 16},
     "operators.windows.on_columns.packed_keys": {"_KEYS_AT_ONCE": 3},
@@ -48,7 +48,7 @@ _TINY_THRESHOLDS = {
     "operators.windows.sliding": {"MANY_WINDOWS": 5, "_WINDOWS_PER_CHUNK": 2},
     "operators.windows.window": {"MANY_WINDOWS": 5},
     "operators.windows.window_state": {"_CHUNK": 2, "_FREED_AT_ONCE": 3, "_FEWEST_PANES": 3},
-    "state.codec.frame_spool": {"IN_MEMORY_BYTES": 500},
+    "state.codec.delta_spool": {"IN_MEMORY_BYTES": 500},
     "state.spool": {"IN_MEMORY_BYTES": 500},
     "state.stores.piece_logs.stored_form": {"IN_MEMORY_BYTES": 500},
 }

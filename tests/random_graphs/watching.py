@@ -4,9 +4,9 @@ import asyncio
 from random import Random
 
 from streamweave_lab import LocalRun
-from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.engine.event_loop import LoopScheduler
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.testing import Witness
 
 WITHOUT_CHANCE = {

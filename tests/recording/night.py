@@ -10,7 +10,7 @@ from typing import Any
 from unittest.mock import patch
 
 import streamweave_lab as sw
-from streamweave_lab.clock import VirtualClock
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.recording import recorder
 from streamweave_lab.recording.entries import HEARTBEAT, RecordEntry
 from streamweave_lab.recording.recorder import Recorder

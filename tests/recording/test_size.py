@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.clock import VirtualClock
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.recording import recorder, segments
 from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MOMENT, RecordEntry
 from streamweave_lab.recording.reading import read_from_storage

@@ -15,7 +15,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.config.diff import Change
 from streamweave_lab.connectors import Weather
-from streamweave_lab.engine.core.snapshots.made_with import marks_of
+from streamweave_lab.engine.core.snapshots.marks.made_with import marks_of
 from streamweave_lab.state import class_names
 from streamweave_lab.state.class_names import FIRST_NAMES, first_name, today_name
 from streamweave_lab.state.codec.codec import decode, decode_pickled, encode, encode_pickled

@@ -12,8 +12,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import ConfigError, IllegalMoveError
-from streamweave_lab.runbooks.diagnosis.observations import Observations
-from streamweave_lab.runbooks.diagnosis.ranking import judge
+from streamweave_lab.runbooks.diagnose.observations import Observations
+from streamweave_lab.runbooks.diagnose.ranking import judge
 from streamweave_lab.status.advice import Advice, AdviceTrial, advice_in
 from streamweave_lab.status.shards.combined import combine
 from streamweave_lab.testing.loop import run_virtual

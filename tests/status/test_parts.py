@@ -12,7 +12,7 @@ from streamweave_lab.cli.commands.status import _as_text
 from streamweave_lab.cli.commands.top.header import header
 from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.ops.metrics.series_limit import measured
-from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis, Observations, judge
+from streamweave_lab.runbooks.diagnose import Cause, Diagnosis, Observations, judge
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.explain import explain

@@ -18,8 +18,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.ops.metrics import series_limit
 from streamweave_lab.recording.past import PastRun, recent_past_in
-from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis, Observations, judge
-from streamweave_lab.runbooks.diagnosis.gathering import with_store
+from streamweave_lab.runbooks.diagnose import Cause, Diagnosis, Observations, judge
+from streamweave_lab.runbooks.diagnose.gathering import with_store
 from streamweave_lab.status.run_end import RunEnd
 from tests.troubles import process, trials
 from tests.troubles.causes import CAUSES

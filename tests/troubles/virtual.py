@@ -9,7 +9,6 @@ from math import inf
 from typing import Any
 from unittest.mock import patch
 
-from streamweave_lab.clock import SYSTEM_CLOCK, SystemClock, VirtualClock
 from streamweave_lab.cluster.coordinator import live_status
 from streamweave_lab.cluster.exchange import send
 from streamweave_lab.connector_base.splits import source as split_source
@@ -17,6 +16,7 @@ from streamweave_lab.connectors.messages import source as message_source
 from streamweave_lab.engine.events.virtual_recording import VirtualRecording
 from streamweave_lab.engine.readings import read_limits
 from streamweave_lab.engine.starting import virtual_time
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, SystemClock, VirtualClock
 from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.state import outages
 from tests.troubles.world import POLL_SECONDS, WORLD

@@ -8,7 +8,7 @@ from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import VirtualClock
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.status.signals.figures import Limit, ProcessStatus
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from streamweave_lab.engine.questions.incidents import IncidentsQuestion
 from streamweave_lab.engine.questions.routing import ask_run
 from streamweave_lab.engine.verbs.table import VERBS, Verb
 from streamweave_lab.errors import IllegalMoveError
-from streamweave_lab.extras import MODULES
+from streamweave_lab.helpers.extras import MODULES
 from streamweave_lab.http.server.server import serve
 from streamweave_lab.testing.loop import run_virtual
 from tests.verbs.counting import Settings, counting

@@ -21,7 +21,7 @@ from streamweave_lab.cluster.user_code.gather import SentModule
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.masking.undeclared_secrets import HARMLESS
+from streamweave_lab.helpers.masking.undeclared_secrets import HARMLESS
 
 APP = "app.py"
 

@@ -31,7 +31,7 @@ from streamweave_lab.config.sources import variable_of
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.installation import PACKAGE
+from streamweave_lab.helpers.installation import PACKAGE
 from streamweave_lab.ops.deploy.config_file import placeholder_secrets
 from streamweave_lab.ops.deploy.deployment import endless_collects
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from pydantic import BaseModel, ValidationError
 
 from streamweave_lab.cli.errors import LoadError
-from streamweave_lab.installation import upgrade_advice
+from streamweave_lab.helpers.installation import upgrade_advice
 
 MANIFEST = "bundle.json"
 CONFIG = "config.toml"

@@ -17,7 +17,7 @@ from packaging.utils import canonicalize_name
 
 from streamweave_lab.cli.bundle.wheel import wheel_of
 from streamweave_lab.cli.errors import LoadError
-from streamweave_lab.installation import PACKAGE, PACKAGE_FOLDER, install_command
+from streamweave_lab.helpers.installation import PACKAGE, PACKAGE_FOLDER, install_command
 
 _LINUX = {"os_name": "posix", "sys_platform": "linux", "platform_system": "Linux"}
 _OWN = canonicalize_name(PACKAGE)

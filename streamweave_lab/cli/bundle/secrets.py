@@ -14,7 +14,7 @@ from pathlib import Path
 from pydantic import SecretStr
 
 from streamweave_lab.config.secrets import MASK, Secrets, revealed
-from streamweave_lab.masking.undeclared_secrets import HARMLESS, TELLING_WORDS, holds_secret, is_secret_name
+from streamweave_lab.helpers.masking.undeclared_secrets import HARMLESS, TELLING_WORDS, holds_secret, is_secret_name
 
 _NAMED_TEXT = re.compile(
     r"""

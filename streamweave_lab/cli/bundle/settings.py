@@ -17,7 +17,7 @@ from streamweave_lab.config.fields import defaults as section_defaults
 from streamweave_lab.config.fields import leaves, values_of
 from streamweave_lab.config.model import Config, as_json
 from streamweave_lab.config.secrets import MASK, Secrets, revealed, secrets_in
-from streamweave_lab.masking.undeclared_secrets import holds_secret, is_secret_name
+from streamweave_lab.helpers.masking.undeclared_secrets import holds_secret, is_secret_name
 
 
 def config_text(kind: type[Config], config: Config | None, secrets: Secrets, warnings: list[str]) -> str:

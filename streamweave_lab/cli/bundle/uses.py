@@ -18,9 +18,7 @@ from pathlib import Path
 from traceback import walk_stack
 from typing import Any
 
-from streamweave_lab import extras
 from streamweave_lab.cli.errors import LoadError
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.user_code.gather import SentModule, imports_of_file, read_user_modules
 from streamweave_lab.config.fields import values_of
 from streamweave_lab.config.model import Config
@@ -28,9 +26,11 @@ from streamweave_lab.connector_base.server import Served
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
-from streamweave_lab.installation import PACKAGE_FOLDER
-from streamweave_lab.masking.hiding import is_secret_variable
-from streamweave_lab.tracebacks.own_line import CodeOwner, owner_of
+from streamweave_lab.helpers import extras
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.installation import PACKAGE_FOLDER
+from streamweave_lab.helpers.masking.hiding import is_secret_variable
+from streamweave_lab.helpers.tracebacks.own_line import CodeOwner, owner_of
 
 _OF_EACH_MACHINE = frozenset(("HOME", "HOSTNAME", "LANG", "PATH", "PWD", "PYTHONPATH", "TMPDIR", "USER"))
 _SYSTEM_FOLDERS = ("/dev", "/proc", "/sys", "/usr/lib", "/usr/share", "/etc/localtime", str(PACKAGE_FOLDER))

@@ -15,7 +15,7 @@ from io import BytesIO, StringIO
 from pathlib import Path
 from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
-from streamweave_lab.installation import PACKAGE, PACKAGE_FOLDER
+from streamweave_lab.helpers.installation import PACKAGE, PACKAGE_FOLDER
 
 _NOT_PACKED = re.compile(r"(^|/)(\.|__pycache__/)|\.dist-info/(INSTALLER|RECORD|REQUESTED|\w+\.json)$")
 """Hidden files, those outside the folder of packages, and what Python and the installer have added."""

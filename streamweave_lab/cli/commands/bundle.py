@@ -14,7 +14,7 @@ import click
 
 from streamweave_lab.cli.options import SPEC, config_options, graph_argument
 from streamweave_lab.cli.output import say
-from streamweave_lab.extras import MODULES, needing
+from streamweave_lab.helpers.extras import MODULES, needing
 
 
 @click.command(

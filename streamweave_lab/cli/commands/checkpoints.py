@@ -26,11 +26,11 @@ from streamweave_lab.cli.main import LazyGroup
 from streamweave_lab.cli.options import IdOrName, config_options, json_option
 from streamweave_lab.cli.output import put_facts, put_json, put_table, say, settings, size, when
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.counters import sum_counts
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.resuming.shadow import Shadow
+    from streamweave_lab.engine.resuming.trials.shadow import Shadow
     from streamweave_lab.state.savepoints import Savepoint
     from streamweave_lab.state.store import Checkpoint, Info, Store
 

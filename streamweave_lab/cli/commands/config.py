@@ -32,7 +32,7 @@ from streamweave_lab.cli.output import put_json, put_table, say, settings, when
 from streamweave_lab.config.layers import place_of
 from streamweave_lab.engine.previewing.arguments import MOST_ITEMS, MOST_SECONDS, USUAL_ITEMS, USUAL_SECONDS
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.masking.hiding import hide_in_values
+from streamweave_lab.helpers.masking.hiding import hide_in_values
 
 if TYPE_CHECKING:
     from streamweave_lab.config.diff import Plan

@@ -10,8 +10,8 @@ import click
 
 from streamweave_lab.cli.course.handout import write_handout
 from streamweave_lab.cli.output import say
-from streamweave_lab.extras import needing
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import how_many
 
 _SITE_URL = re.compile(r"https?://[\w.:\[\]-]+(/[\w.~%+@/-]*)?")
 """Matches an address that can be continued with a path, and that is safe in a shell's quotes and in a Markdown link."""

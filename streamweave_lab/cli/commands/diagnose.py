@@ -1,7 +1,7 @@
 """The command `streamweave-lab diagnose`: name the cause of a run's trouble, its evidence, and the next runbook.
 
 A runbook is a notebook that leads an operator through one kind of fault. The diagnosis itself is in
-`runbooks/diagnosis/`. It looks at whatever is given: the live run over HTTP, the store with its checkpoints and
+`runbooks/diagnose/`. It looks at whatever is given: the live run over HTTP, the store with its checkpoints and
 history, and the log. This file checks the options, prints the result, and chooses the exit code.
 """
 
@@ -22,7 +22,7 @@ from streamweave_lab.cli.offers import offer_lines
 from streamweave_lab.cli.options import json_option, process_options, usage_errors
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.ops.service_store import refuse_if_left
-from streamweave_lab.runbooks import diagnosis
+from streamweave_lab.runbooks import diagnose as diagnosis
 
 
 @click.command(

@@ -7,14 +7,14 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from streamweave_lab.actor import acting
 from streamweave_lab.cli.commands.report import record_at
 from streamweave_lab.cli.find_store import PLACES
 from streamweave_lab.cli.options import Seconds, json_option, login_name, process_options, remote_run, usage_errors
 from streamweave_lab.cli.output import put_json, say
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
 from streamweave_lab.engine.questions.routing import ask_run
+from streamweave_lab.helpers.actor import acting
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.status.incidents.texts import mute_text
 
 

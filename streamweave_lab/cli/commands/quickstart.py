@@ -19,8 +19,8 @@ from streamweave_lab.cli.open_lab import open_lab
 from streamweave_lab.cli.output import say
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.examples.flights import MINUTE, AirlineSoFar
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.jupyter.lab.quickstart import find, place
-from streamweave_lab.showing import how_many
 
 
 @click.command()

@@ -28,8 +28,8 @@ from streamweave_lab.cli.options import (
     why_option,
 )
 from streamweave_lab.cli.output import put_json, say
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.verbs.table import VERBS, Verb
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.savepoints import Savepoint, check_name
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.explain import explain as explain_status

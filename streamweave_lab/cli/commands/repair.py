@@ -8,7 +8,6 @@ from typing import Any
 
 import click
 
-from streamweave_lab.actor import acting
 from streamweave_lab.cli.errors import as_cli_options
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.options import (
@@ -26,6 +25,7 @@ from streamweave_lab.engine.questions.dead_letters import DeadLettersQuestion
 from streamweave_lab.engine.questions.routing import ask_run
 from streamweave_lab.engine.repair.choice import letter_counts
 from streamweave_lab.engine.verbs.table import Verb
+from streamweave_lab.helpers.actor import acting
 
 _choice_options = stacked(
     click.argument("dead_letters", metavar="NAME"),

@@ -39,8 +39,8 @@ from streamweave_lab.cli.options import (
 from streamweave_lab.cli.output import say
 from streamweave_lab.config.strict import verify_seconds
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.ops.logs.journal import for_journal
-from streamweave_lab.showing import how_many
 
 if TYPE_CHECKING:
     from rich.console import Console

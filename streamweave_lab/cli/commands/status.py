@@ -23,7 +23,7 @@ from streamweave_lab.cli.options import (
 )
 from streamweave_lab.cli.output import on_terminal, put_document, put_json, say
 from streamweave_lab.cli.shard_table import framed_shards
-from streamweave_lab.showing import printable, printable_line
+from streamweave_lab.helpers.showing import printable, printable_line
 from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.explain import explain as explain_status

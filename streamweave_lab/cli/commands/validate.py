@@ -27,7 +27,7 @@ from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.options import SPEC, config_options, graph_argument, json_option
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.errors import ConfigError, StateError, StreamweaveError
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph

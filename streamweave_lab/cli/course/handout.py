@@ -15,10 +15,10 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from streamweave_lab.cli.output import say
-from streamweave_lab.installation import VERSION, install_magic
+from streamweave_lab.helpers.installation import VERSION, install_magic
+from streamweave_lab.helpers.showing import some_of
 from streamweave_lab.jupyter.lab.copies import copy_all, read, write
 from streamweave_lab.jupyter.lab.quickstart import find
-from streamweave_lab.showing import some_of
 
 _LESSONS = "notebooks/teach/"
 _LINK = re.compile(r"(?<=\]\()[\w./-]+\.(?:md|ipynb|png)")

@@ -17,7 +17,7 @@ from streamweave_lab.cli.course.hand_ins import HandIn, find_hand_ins
 from streamweave_lab.cli.course.sitting import Sitting
 from streamweave_lab.cli.output import put_table, say
 from streamweave_lab.examples.exercises import Verdict
-from streamweave_lab.showing import cut_to, printable_line
+from streamweave_lab.helpers.showing import cut_to, printable_line
 
 _BEFORE_FORMULA = re.compile(r"""(?:^|(?<=;))(?=[\s"]*[=+@＝＋－＠-])""")
 """Matches where a spreadsheet would see a formula begin. In many countries it splits cells at semicolons."""

@@ -27,8 +27,8 @@ from streamweave_lab.cli.course.site_folder import check_replaceable, move_site
 from streamweave_lab.cli.errors import LoadError
 from streamweave_lab.cli.output import say
 from streamweave_lab.errors import MissingExtraError, StreamweaveError
-from streamweave_lab.installation import PACKAGE, install_command
-from streamweave_lab.showing import printable_line
+from streamweave_lab.helpers.installation import PACKAGE, install_command
+from streamweave_lab.helpers.showing import printable_line
 
 _PACKAGES = Path(__file__).with_name("browser-packages.txt")
 _BUILDERS = (

@@ -11,7 +11,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from streamweave_lab.cli.errors import LoadError
-from streamweave_lab.showing import some_of
+from streamweave_lab.helpers.showing import some_of
 
 _LIST = "streamweave-site.sha256"
 _WITHOUT_CONTENT = (".DS_Store", "._*", ".directory", "Thumbs.db", "desktop.ini", ".nojekyll")

@@ -24,9 +24,9 @@ from nbclient.exceptions import DeadKernelError
 from nbformat.v4 import new_code_cell, new_notebook
 
 from streamweave_lab.cli.course.hand_ins import CellToRun, HandIn
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.examples.exercises import Verdict
-from streamweave_lab.showing import cut_to
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import cut_to
 
 _PREPARE = """exec('''
 import asyncio, os, sys

@@ -17,7 +17,7 @@ from streamweave_lab.cli.notebook.cells import EXCLUDE, INCLUDE
 from streamweave_lab.cli.notebook.excerpt import Excerpt
 from streamweave_lab.cli.notebook.statements import Statement
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.showing import cut_to, how_many
+from streamweave_lab.helpers.showing import cut_to, how_many
 
 _IN_A_NOTEBOOK = {
     "__name__ == '__main__'": b"True",

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from streamweave_lab.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
 from streamweave_lab.state.savepoint_returns import returns_of
 from streamweave_lab.state.store import Store
 

@@ -21,7 +21,7 @@ from functools import cache
 from types import FrameType
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     import socket

@@ -27,12 +27,12 @@ from typing import Any
 
 from streamweave_lab.cli.exit_codes import Exit, exit_code, sentence
 from streamweave_lab.cli.service.early_signals import DUPLICATE_SIGNAL_SECONDS, EARLY
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS
 from streamweave_lab.engine.events.event_log import announce
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.profiling.sources import own_line_of, own_sources
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.ops.logs.logs import flush_logs
 from streamweave_lab.status.document import EventStatus, Status
 

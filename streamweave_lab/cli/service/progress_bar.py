@@ -24,7 +24,7 @@ from rich.progress_bar import ProgressBar
 from rich.text import Text
 
 from streamweave_lab.engine.protocol import Run
-from streamweave_lab.showing import instant, printable_line
+from streamweave_lab.helpers.showing import instant, printable_line
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.progress import percent_done, progress_of, progress_text
 from streamweave_lab.status.shards.parts import is_of_standby

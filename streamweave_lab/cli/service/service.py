@@ -21,7 +21,6 @@ from typing import TYPE_CHECKING, Literal
 
 from rich.console import Console
 
-from streamweave_lab.actor import SIGNAL_BY_ACTOR, acting
 from streamweave_lab.cli.errors import as_cli_options
 from streamweave_lab.cli.service.back_command import back_command
 from streamweave_lab.cli.service.progress_bar import progress_view, watch
@@ -32,14 +31,15 @@ from streamweave_lab.engine.events.abandoned import keep_exit_code
 from streamweave_lab.engine.events.event_log import observe_all
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.readings.read_losses import warns_of_trouble
-from streamweave_lab.engine.replacing.earlier_settings import changes_between
+from streamweave_lab.engine.resuming.replacing.earlier_settings import changes_between
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.helpers.actor import SIGNAL_BY_ACTOR, acting
+from streamweave_lab.helpers.showing import printable
 from streamweave_lab.launch.going_back import config_at, offer_ways_back
 from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.ops.logs.records import message
 from streamweave_lab.ops.systemd import notifying, starting
-from streamweave_lab.showing import printable
 from streamweave_lab.state.outages import impatiently
 from streamweave_lab.state.savepoint_returns import has_gone_back, note_command
 from streamweave_lab.state.savepoints import KEPT_PREFIX

@@ -19,18 +19,18 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from typing import Literal
 
-from streamweave_lab.actor import acting, signal_actor
 from streamweave_lab.cli.service.early_signals import DUPLICATE_SIGNAL_SECONDS, EARLY
 from streamweave_lab.cli.service.last_resort import LastResort
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import files_of
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.errors import IllegalMoveError
+from streamweave_lab.helpers.actor import acting, signal_actor
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.platforms.hosts import in_kernel
 from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.ops.systemd import notifier_of
-from streamweave_lab.platforms.hosts import in_kernel
 from streamweave_lab.status.shards.parts import stands_by
 
 Say = Callable[[str], None]

@@ -19,15 +19,15 @@ from typing import Any, Self
 from streamweave_lab.cli.errors import as_cli_options
 from streamweave_lab.cli.load_graph import print_warning
 from streamweave_lab.cli.service.early_signals import EndedBySignal
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.events.event_log import announce, observe_all
 from streamweave_lab.errors import ConfigError, StreamweaveError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import show_text
 from streamweave_lab.ops.logs.logs import service_log
 from streamweave_lab.ops.logs.settings import VARIABLE
 from streamweave_lab.recording.starts import StartNote
 from streamweave_lab.recording.writer import LAST_SECONDS
-from streamweave_lab.showing import show_text
 from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.outages import problem_code
 from streamweave_lab.state.record_storage import record_storage_of

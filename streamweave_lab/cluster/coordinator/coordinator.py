@@ -25,7 +25,6 @@ from operator import attrgetter
 from typing import Any, Literal
 from weakref import ref
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster import worker
 from streamweave_lab.cluster.board import NOTE_SECONDS
 from streamweave_lab.cluster.coordinator import handover, repairs, standby, starting
@@ -54,12 +53,13 @@ from streamweave_lab.engine.execution_parts import Reloads
 from streamweave_lab.engine.lifecycle import Lifecycle, State
 from streamweave_lab.engine.questions.going_back import WaysBack
 from streamweave_lab.engine.reconfigure.changes import Changes
-from streamweave_lab.engine.replacing.notebook_edits import watch_cells
-from streamweave_lab.engine.replacing.paid_calls import PATIENCE_SECONDS
-from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
+from streamweave_lab.engine.resuming.edits.describe_changes import say_under_the_cell
+from streamweave_lab.engine.resuming.replacing.notebook_edits import watch_cells
+from streamweave_lab.engine.resuming.replacing.paid_calls import PATIENCE_SECONDS
 from streamweave_lab.errors import StateError, StoreHeldError, StreamweaveError, UnreachableError
 from streamweave_lab.graph.facts import facts_of
-from streamweave_lab.showing import how_many, show_error
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import how_many, show_error
 from streamweave_lab.state.outages import is_locked_or_away
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.diagnosis.in_flight import waiting_in

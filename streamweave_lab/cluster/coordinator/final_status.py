@@ -17,7 +17,7 @@ from streamweave_lab.cluster.coordinator.roster import Roster
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.reports import Checkpointed, Drained, drain_report, suspend_report
-from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
+from streamweave_lab.engine.resuming.edits.describe_changes import say_under_the_cell
 from streamweave_lab.state.outages import problem_code
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import DrainStatus, NodeStatus, Status

@@ -21,7 +21,7 @@ from streamweave_lab.graph.drawing.shape import split_port
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import nodes_before, sources_before
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 

@@ -16,12 +16,12 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Any, Protocol
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.messages import Admission, PackedJob, ShardOrders, StoreLink, WorkerAnswer
 from streamweave_lab.cluster.shard.config import ANSWER_SECONDS
 from streamweave_lab.cluster.worker import admit, heartbeat
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.errors import GraphError, RemoteError, StateError, UnreachableError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.status.signals.figures import ProcessStatus
 
 _WAIT_SECONDS = 0.25

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.plan.hot_keys import hot_shards
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.build_status import config_status, tunable_status
-from streamweave_lab.engine.replacing.notebook_edits import edited_nodes, nodes_with_old_code
+from streamweave_lab.engine.resuming.replacing.notebook_edits import edited_nodes, nodes_with_old_code
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.status.condition import Condition, readiness, reason
 from streamweave_lab.status.document import ClusterStatus, Status
 from streamweave_lab.status.shards.combined import combine

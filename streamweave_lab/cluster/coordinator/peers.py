@@ -13,11 +13,11 @@ from contextlib import suppress
 from math import inf
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.board import NOTE_SECONDS, ProcessNote, read_notes, write_note
 from streamweave_lab.cluster.coordinator.roster import MISSING_SECONDS
 from streamweave_lab.cluster.messages import machine
 from streamweave_lab.errors import StateError, UnreachableError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.outages import impatiently
 from streamweave_lab.status.document import PartStatus
 

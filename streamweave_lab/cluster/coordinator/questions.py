@@ -10,7 +10,6 @@ from asyncio import AbstractEventLoop
 from concurrent.futures import Future
 from typing import TypeVar, cast
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator import shard_verbs
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.engine.questions.base import Question
@@ -19,7 +18,8 @@ from streamweave_lab.engine.questions.going_back import BackQuestion
 from streamweave_lab.engine.questions.incidents import IncidentsQuestion
 from streamweave_lab.engine.questions.routing import on_loop
 from streamweave_lab.engine.questions.settings import SettingsQuestion
-from streamweave_lab.threads import outcome_of
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.threads import outcome_of
 
 T = TypeVar("T")
 

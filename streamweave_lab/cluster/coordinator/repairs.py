@@ -13,13 +13,13 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster import worker
 from streamweave_lab.cluster.coordinator.heartbeats import Member
 from streamweave_lab.cluster.coordinator.placement import idlest, next_move
 from streamweave_lab.cluster.coordinator.roster import MISSING_SECONDS, RESTART_SECONDS, KnownShard
 from streamweave_lab.cluster.messages import ShardAnswer
 from streamweave_lab.errors import RemoteError, StateError, UnreachableError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.status.document import Status
 
 if TYPE_CHECKING:

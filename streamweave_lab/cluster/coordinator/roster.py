@@ -11,12 +11,12 @@ from __future__ import annotations
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator.heartbeats import Member
 from streamweave_lab.cluster.messages import ShardAnswer
 from streamweave_lab.engine.events.event_log import Events
-from streamweave_lab.grouping import totals
-from streamweave_lab.showing import byte_size
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.grouping import totals
+from streamweave_lab.helpers.showing import byte_size
 from streamweave_lab.status.condition import Condition, reason, reasons_of
 from streamweave_lab.status.document import ClusterStatus, ShardState, ShardStatus, Status
 from streamweave_lab.status.ending import ENDED

@@ -13,11 +13,11 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.cluster.coordinator.shard_verbs import pass_on
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.errors import RemoteError, StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 _SETTLE_SHARE = 0.7
 """The share of a suspend's time that the items between shards may take."""

@@ -18,7 +18,6 @@ from functools import partial
 from math import inf
 from typing import Any, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coordinator
 from streamweave_lab.cluster.coordinator.roster import KnownShard
 from streamweave_lab.engine.lifecycle import State
@@ -27,6 +26,7 @@ from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.engine.questions.tap import Tapped, TappedPort, ports_to_tap, tap_ports
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.step import Stepped, StepTarget
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.status.document import Status
 
 T = TypeVar("T")

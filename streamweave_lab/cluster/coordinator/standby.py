@@ -14,7 +14,6 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator import handover
 from streamweave_lab.cluster.coordinator.handover import Intent, RunHandover
 from streamweave_lab.cluster.coordinator.roster import KnownShard
@@ -25,6 +24,7 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.reconfigure.requests import RELOAD
 from streamweave_lab.engine.reconfigure.target import Proposal
 from streamweave_lab.errors import ConfigError, StateError, StoreHeldError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.file_errors import is_outage
 
 if TYPE_CHECKING:

@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster import worker
 from streamweave_lab.cluster.coordinator import handover, repairs, standby
 from streamweave_lab.cluster.coordinator.placement import first_places, input_bytes
@@ -20,6 +19,7 @@ from streamweave_lab.cluster.messages import pack
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.config.model import lasting_values
 from streamweave_lab.errors import StateError, UnreachableError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.cluster.coordinator.coordinator import Coordinator

@@ -9,10 +9,10 @@ from contextlib import suppress
 from contextvars import copy_context
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.engine.readings.read_limits import DiskGauge
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.lease import Lease
 from streamweave_lab.state.outages import SAY_AFTER, Outage, impatiently, is_locked_or_away

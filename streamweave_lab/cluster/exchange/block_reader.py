@@ -23,7 +23,6 @@ from functools import cached_property, lru_cache
 from math import inf
 from typing import NamedTuple
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import ReceiverProgress, wake_receives
 from streamweave_lab.cluster.exchange.blocks import ExchangeBlock, decode_entries
 from streamweave_lab.cluster.exchange.flow import BACKLOG_ITEMS
@@ -33,12 +32,13 @@ from streamweave_lab.cluster.shard.lineage import WENT_BACK, Lineage, lost_in, m
 from streamweave_lab.connector_base.splits.progress import ShardProgress
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.errors import StateError, WentBackError, user_failure
-from streamweave_lab.grouping import grouped
-from streamweave_lab.showing import show_error
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import show_error
+from streamweave_lab.helpers.threads import soon_on
 from streamweave_lab.state.outages import SAY_AFTER, SILENT_SECONDS, problem_code
 from streamweave_lab.state.stores.database import Database, TransactionalStore
 from streamweave_lab.state.stores.sqlite import SqliteStore
-from streamweave_lab.threads import soon_on
 
 _POLL_SECONDS = 0.04
 _MAX_POLL_SECONDS = 0.2

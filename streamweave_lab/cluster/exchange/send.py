@@ -33,7 +33,7 @@ from streamweave_lab.graph.items.moments import Moments, Stay, joined
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.walks import Upstream
-from streamweave_lab.operators.values.exact_time import grid_of
+from streamweave_lab.operators.exact_time import grid_of
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
 

@@ -22,9 +22,9 @@ from streamweave_lab.cluster.exchange import Send
 from streamweave_lab.cluster.plan.keys import KEY_GROUPS, ShardFinder, text_of
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.errors import user_failure
-from streamweave_lab.grouping import totals
+from streamweave_lab.helpers.grouping import totals
+from streamweave_lab.helpers.showing import cut_to
 from streamweave_lab.operators.contents.facts import Shown
-from streamweave_lab.showing import cut_to
 from streamweave_lab.status.document import HeavyKey, HotShard, Status
 
 if TYPE_CHECKING:

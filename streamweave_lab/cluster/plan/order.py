@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.cluster.exchange import exchange_name
 from streamweave_lab.cluster.exchange.order_watch import OrderRisk
-from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
+from streamweave_lab.engine.resuming.edits.describe_changes import say_under_the_cell
 from streamweave_lab.graph.changes.edges import changes_into
 from streamweave_lab.graph.facts import Facts, facts_of, has_own_code
 from streamweave_lab.graph.fields.picking import is_same_pick, names_of, picker
@@ -27,7 +27,7 @@ from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after, sources_before, time_origins
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.operators.windows.folds.reads import only_counts
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.operators.windows.sizes import Tumbling

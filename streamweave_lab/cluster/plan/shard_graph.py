@@ -33,7 +33,7 @@ from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import edges_after, edges_before, upstream_of
 from streamweave_lab.operators.combining.matching.node import MatchingNode
-from streamweave_lab.operators.values.exact_time import granularity
+from streamweave_lab.operators.exact_time import granularity
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 
 _COLUMNS_CAPACITY = 32 * DEFAULT_CAPACITY

@@ -43,9 +43,9 @@ from streamweave_lab.graph.own_names import declares, users_hook
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source, TimeOrigin
 from streamweave_lab.graph.walks import nodes_before
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import how_many, show
 from streamweave_lab.operators.combining.matching.node import shard_key
-from streamweave_lab.showing import how_many, show
 
 How = Literal["local", "by key", "together"]
 

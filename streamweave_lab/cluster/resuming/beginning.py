@@ -16,25 +16,25 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.moving import UnsettledError, layout_of
 from streamweave_lab.cluster.plan.spread import DEFAULT_SHARDS, SpreadPlan
 from streamweave_lab.cluster.resuming import backups, staging
 from streamweave_lab.cluster.resuming.copies import copy_current, delete_copy
 from streamweave_lab.cluster.resuming.finding import find
+from streamweave_lab.cluster.resuming.moving import UnsettledError, layout_of
 from streamweave_lab.cluster.resuming.shard_state import current_shard_log, find_head
 from streamweave_lab.cluster.resuming.trial import try_nodes
 from streamweave_lab.cluster.resuming.upgrade import prepare_upgrade, take_over_state
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.reconfigure.lasting import CarriedConfig, carry
-from streamweave_lab.engine.resuming.asking import NOT_ASKED, note_forgotten
-from streamweave_lab.engine.resuming.changed_config import config_differs
-from streamweave_lab.engine.resuming.changed_nodes import compare_nodes
+from streamweave_lab.engine.resuming.edits.changed_config import config_differs
+from streamweave_lab.engine.resuming.edits.changed_nodes import compare_nodes
 from streamweave_lab.engine.resuming.going_back import ResumeEffect, WayBack
 from streamweave_lab.engine.resuming.resume import ResumeChoice
+from streamweave_lab.engine.resuming.trials.asking import NOT_ASKED, note_forgotten
 from streamweave_lab.engine.starting.begin_sinks import fresh_start_warning
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.savepoint_returns import note_return
 from streamweave_lab.state.savepoints import LEFT_BEHIND
 from streamweave_lab.state.store import Checkpoint

@@ -14,7 +14,7 @@ from dataclasses import replace
 from streamweave_lab.engine.resuming.resume import ResumeChoice
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.savepoints import read_savepoint, shards_of
 from streamweave_lab.state.store import Checkpoint, Store
 from streamweave_lab.state.stores.database import TransactionalStore

@@ -22,15 +22,17 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from streamweave_lab.cluster.moving import SavedRun
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming.finding import shards_saved_after
+from streamweave_lab.cluster.resuming.moving import SavedRun
 from streamweave_lab.cluster.resuming.shard_state import newest_state_of_nodes
 from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.destination_sink import DestinationSink, destination_sinks
 from streamweave_lab.connector_base.driver.handover import cut_back_to, handed_over, taken_back, writers_in
 from streamweave_lab.connector_base.lineage import root_of
-from streamweave_lab.engine.resuming.asking import (
+from streamweave_lab.engine.resuming.going_back import ResumeEffect, fate_of_keyed_rows, sources_without_replay
+from streamweave_lab.engine.resuming.stored_state import WholeState, decoded_snapshot
+from streamweave_lab.engine.resuming.trials.asking import (
     NOT_ASKED,
     Answers,
     ask_sources,
@@ -38,8 +40,6 @@ from streamweave_lab.engine.resuming.asking import (
     check_rollback,
     failing_at_gaps,
 )
-from streamweave_lab.engine.resuming.going_back import ResumeEffect, fate_of_keyed_rows, sources_without_replay
-from streamweave_lab.engine.resuming.stored_state import WholeState, decoded_snapshot
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.changes.edges import changes_into
 from streamweave_lab.graph.facts import facts_of

@@ -11,7 +11,7 @@ from dataclasses import replace
 from streamweave_lab.cluster.resuming.upgrade import prepare_upgrade, take_over_state
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.execution_parts import Resume
-from streamweave_lab.engine.resuming.changed_config import config_differs
+from streamweave_lab.engine.resuming.edits.changed_config import config_differs
 from streamweave_lab.engine.resuming.resume import CheckpointOptions, make_resume
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.graph.graph import Graph

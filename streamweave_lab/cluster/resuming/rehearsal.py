@@ -8,13 +8,18 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from streamweave_lab.cluster.moving import move_state
 from streamweave_lab.cluster.plan.spread import plan_spread
+from streamweave_lab.cluster.resuming.moving import move_state
 from streamweave_lab.cluster.resuming.upgrade import prepare_upgrade
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.resuming.rehearsal import Rehearsal, rehearse_snapshots, with_effects, with_shadow_run
 from streamweave_lab.engine.resuming.resume import check_same_graph
 from streamweave_lab.engine.resuming.stored_state import WholeState
+from streamweave_lab.engine.resuming.trials.rehearsal import (
+    Rehearsal,
+    rehearse_snapshots,
+    with_effects,
+    with_shadow_run,
+)
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.store import Store

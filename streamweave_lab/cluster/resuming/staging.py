@@ -22,9 +22,9 @@ from streamweave_lab.cluster.plan.shard_graph import graph_in, shard_name
 from streamweave_lab.cluster.resuming.copies import delete_copy, id_of_copy, read_part, stored_under, write_copy
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.engine.core.event_time.downtime import AWAKE
-from streamweave_lab.engine.core.snapshots.made_with import changes, check_made_with
+from streamweave_lab.engine.core.snapshots.marks.made_with import changes, check_made_with
 from streamweave_lab.engine.execution_parts import Resume
-from streamweave_lab.engine.resuming.other_kinds import check_none_dropped, dropped_states
+from streamweave_lab.engine.resuming.edits.other_kinds import check_none_dropped, dropped_states
 from streamweave_lab.engine.resuming.resume import changed_nodes, resume_from
 from streamweave_lab.engine.resuming.stored_state import Head, WholeState
 from streamweave_lab.errors import StateError

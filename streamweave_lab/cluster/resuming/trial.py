@@ -10,28 +10,28 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
-from streamweave_lab.cluster.moving import SavedRun
 from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.cluster.resuming.moving import SavedRun
 from streamweave_lab.cluster.resuming.upgrade import redacted
 from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.replacing.replace_run import may_be_in_use
-from streamweave_lab.engine.resuming.restore_trial import (
+from streamweave_lab.engine.resuming.replacing.replace_run import may_be_in_use
+from streamweave_lab.engine.resuming.trials.restore_trial import (
     check_configurable,
     may_be_opened_twice,
     try_node,
 )
-from streamweave_lab.engine.resuming.source_trial import try_source
+from streamweave_lab.engine.resuming.trials.source_trial import try_source
 from streamweave_lab.errors import RunFailedError, ServerError, StateError, user_failure
 from streamweave_lab.graph.facts import facts_of, has_own_code
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement, placed
 from streamweave_lab.graph.source import Source
-from streamweave_lab.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.tracebacks.masked_cause import masked_cause
 from streamweave_lab.state.file_errors import is_outage
-from streamweave_lab.tracebacks.masked_cause import masked_cause
 
 
 def try_nodes(plan: SpreadPlan, state: SavedRun | None, config: Config | None, *, is_on_workers_machine: bool) -> None:

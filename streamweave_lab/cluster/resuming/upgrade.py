@@ -12,27 +12,27 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from streamweave_lab.cluster.exchange.blocks import ExchangeBlock, decode_entries
-from streamweave_lab.cluster.moving import SavedRun, UnreadBlock, dropped_items, misplaced_nodes, move_state
-from streamweave_lab.cluster.moving.unread import lacking_fields
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming.finding import find_existing
 from streamweave_lab.cluster.resuming.later_output import ask_before_move, settle_later_output
+from streamweave_lab.cluster.resuming.moving import SavedRun, UnreadBlock, dropped_items, misplaced_nodes, move_state
+from streamweave_lab.cluster.resuming.moving.unread import lacking_fields
 from streamweave_lab.cluster.resuming.shard_state import current_shard_log
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.checkpoints.writer import Cut
-from streamweave_lab.engine.core.snapshots.made_with import check_made_with
-from streamweave_lab.engine.resuming.asking import Answers
-from streamweave_lab.engine.resuming.changed_nodes import NodeChanges, bequeathed, compare_nodes
+from streamweave_lab.engine.core.snapshots.marks.made_with import check_made_with
+from streamweave_lab.engine.resuming.edits.changed_nodes import NodeChanges, bequeathed, compare_nodes
+from streamweave_lab.engine.resuming.edits.other_kinds import describe_kind_changes, without_foreign_states
 from streamweave_lab.engine.resuming.going_back import ResumeEffect, WayBack, plan_way_back
-from streamweave_lab.engine.resuming.other_kinds import describe_kind_changes, without_foreign_states
 from streamweave_lab.engine.resuming.resume import (
     ResumeChoice,
     check_same_graph,
 )
 from streamweave_lab.engine.resuming.stored_state import Head, WholeState, decoded_snapshot
+from streamweave_lab.engine.resuming.trials.asking import Answers
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.showing import how_many, show_error
+from streamweave_lab.helpers.showing import how_many, show_error
 from streamweave_lab.state.outages import problem_code
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.losses import Loss

@@ -22,7 +22,7 @@ from streamweave_lab.cluster.exchange.split_progress import SplitProgress
 from streamweave_lab.cluster.shard.lineage import WENT_BACK, Lineage, lost_in
 from streamweave_lab.cluster.shard.writer import Commit, StaleShardError
 from streamweave_lab.errors import StateError, WentBackError
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.state.store import Info
 from streamweave_lab.state.stores.database import Database, TransactionalStore, execute_for_rows
 from streamweave_lab.state.stores.sqlite import SqliteStore

@@ -14,7 +14,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.messages import ShardOrders
 from streamweave_lab.cluster.shard.tables import ClusterRecord
 from streamweave_lab.config.history import Version, restore_version
@@ -24,6 +23,7 @@ from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.reconfigure.requests import ConfigRequest
 from streamweave_lab.engine.reconfigure.tune_nodes import only_tunes
 from streamweave_lab.engine.reports import Reloaded
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 ANSWER_SECONDS = 0.5
 """The longest time that a worker delays its answer to a heartbeat with a new configuration."""

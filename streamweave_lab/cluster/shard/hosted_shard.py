@@ -21,7 +21,6 @@ from random import SystemRandom
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from uuid import uuid4
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import Outgoing
 from streamweave_lab.cluster.exchange.block_reader import ShardBlocks
 from streamweave_lab.cluster.messages import ShardAnswer, machine
@@ -38,10 +37,12 @@ from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.resuming.asking import NOT_ASKED
 from streamweave_lab.engine.resuming.lost_commits import after_lost_commits
+from streamweave_lab.engine.resuming.trials.asking import NOT_ASKED
 from streamweave_lab.engine.starting.start import open_shard
 from streamweave_lab.errors import StateError, WentBackError, user_failure
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.outages import problem_code
 from streamweave_lab.state.savepoints import has_savepoint
@@ -50,7 +51,6 @@ from streamweave_lab.status.condition import Condition, reason
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.shards.combined import combine
-from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.cluster.worker import HostedJob

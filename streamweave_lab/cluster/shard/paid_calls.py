@@ -17,9 +17,9 @@ from streamweave_lab.cluster.shard.writer import ShardWriter
 from streamweave_lab.engine.core.runners.calls.keeping import KeepingRunner
 from streamweave_lab.engine.core.snapshots.unread import PASSED, RESULTS
 from streamweave_lab.engine.execution import Execution
-from streamweave_lab.engine.replacing.paid_calls import after_calls_under_way, call_runners
+from streamweave_lab.engine.resuming.replacing.paid_calls import after_calls_under_way, call_runners
+from streamweave_lab.helpers.threads import in_thread
 from streamweave_lab.state.store import Checkpoint, EncodedState
-from streamweave_lab.threads import in_thread
 
 _STORE_SECONDS = 3.0
 """How long an ended shard waits for the store to take its results."""

@@ -10,11 +10,11 @@ from math import inf
 from threading import Event, Thread
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.board import NOTE_SECONDS, ProcessNote, write_note
 from streamweave_lab.cluster.messages import StoreLink, machine
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.outages import SILENT_SECONDS, problem_code
 

@@ -22,15 +22,15 @@ from dataclasses import dataclass, replace
 from typing import Any, Literal
 from uuid import uuid4
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import ReceiverProgress
-from streamweave_lab.cluster.moving import layout_of
 from streamweave_lab.cluster.plan.shard_graph import shard_name
 from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.cluster.resuming.moving import layout_of
 from streamweave_lab.cluster.shard.commit import commit_in
 from streamweave_lab.cluster.shard.lineage import Lineage, lost_in
 from streamweave_lab.cluster.shard.writer import Commit
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.store import Checkpoint, EncodedState, Info
 from streamweave_lab.state.stores.database import Database, TransactionalStore
 from streamweave_lab.state.stores.postgres.store import PostgresStore

@@ -16,7 +16,6 @@ from types import MappingProxyType
 from typing import NamedTuple, Protocol, cast
 from weakref import ref
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import Outgoing, ReceiverProgress, Send
 from streamweave_lab.cluster.exchange.blocks import ExchangeBlock
 from streamweave_lab.cluster.exchange.split_progress import SplitProgress, split_progress_of
@@ -26,6 +25,7 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.errors import StoreHeldError, WentBackError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.pieces import takes_pieces
 from streamweave_lab.state.store import Info, Store
 

@@ -26,7 +26,7 @@ from streamweave_lab.engine.profiling.sources import SourceText, own_sources
 from streamweave_lab.graph.code.instructions import instructions_of, with_inner
 from streamweave_lab.graph.code.origins import is_installed
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.state.codec.codec import reduced_error
 
 _NEVER_SENT = frozenset(

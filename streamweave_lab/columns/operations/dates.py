@@ -11,7 +11,6 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.columns.arrays import from_numpy
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.evaluation import Work, of_inputs, values_of
@@ -48,6 +47,7 @@ from streamweave_lab.graph.values import offsets as on_rows
 from streamweave_lab.graph.values import time_texts
 from streamweave_lab.graph.values.dates import MICROSECONDS_IN, as_datetime, period_of, zone_named
 from streamweave_lab.graph.values.time_parser import DIRECTIVE, spelt_out
+from streamweave_lab.helpers.clock import NAIVE_EPOCH, UTC_EPOCH
 
 _SPAN_BY_DIRECTIVES = {"f": 1, "ScX": SECOND, "M": 60 * SECOND, "HIp": 3600 * SECOND}
 """For how long the text of a format stays the same, by its finest directive. Without any, it does so for a day."""

@@ -11,7 +11,6 @@ from typing import Any
 
 import numpy as np
 
-from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.columns.vector import (
     Array,
     Vector,
@@ -19,6 +18,7 @@ from streamweave_lab.columns.vector import (
 )
 from streamweave_lab.graph.checks.zones import zone_name
 from streamweave_lab.graph.values.dates import zone_named
+from streamweave_lab.helpers.clock import NAIVE_EPOCH, UTC_EPOCH
 
 MICROSECOND = timedelta(microseconds=1)
 SECOND = 1_000_000

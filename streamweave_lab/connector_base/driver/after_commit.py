@@ -32,7 +32,7 @@ from streamweave_lab.connector_base.driver.common import Driver
 from streamweave_lab.connector_base.driver.waiting_rows import WriteSize
 from streamweave_lab.connector_base.lineage import new_writer
 from streamweave_lab.errors import StateError, WentBackError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.destination_sink import DestinationSink

@@ -35,9 +35,9 @@ from streamweave_lab.connector_base.destination import (
 from streamweave_lab.connector_base.driver.common import Driver
 from streamweave_lab.connector_base.driver.gone_rows import WRITTEN
 from streamweave_lab.connector_base.driver.waiting_rows import WriteSize
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.state.outages import SILENT_SECONDS
-from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.destination_sink import DestinationSink

@@ -26,7 +26,6 @@ from math import inf
 from threading import Lock
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.destination import (
     Destination,
     Gone,
@@ -45,9 +44,10 @@ from streamweave_lab.connector_base.driver.gone_rows import (
 from streamweave_lab.connector_base.driver.waiting_rows import WaitingRows, WriteSize
 from streamweave_lab.connector_base.own_thread import OwnThread
 from streamweave_lab.errors import AwayError, StateError
-from streamweave_lab.showing import show_error
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import show_error
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.state.outages import Outage, may_pass
-from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.destination_sink import DestinationSink

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connector_base.destination import Destination, Gone, Pending, optional_method
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.undoable import Undoable

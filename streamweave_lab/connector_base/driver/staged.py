@@ -22,7 +22,7 @@ from streamweave_lab.connector_base.driver.gone_rows import loss_message
 from streamweave_lab.connector_base.driver.handover import tell_of_rollback
 from streamweave_lab.connector_base.lineage import GivenUp, next_line, writer_of_line
 from streamweave_lab.errors import StateError, WentBackError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.destination_sink import DestinationSink

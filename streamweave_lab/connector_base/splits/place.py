@@ -10,9 +10,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk
 from streamweave_lab.connector_base.splits.split import Split, UndecodedInput
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 
 @dataclass(eq=False)

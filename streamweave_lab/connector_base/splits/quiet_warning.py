@@ -15,7 +15,7 @@ from math import inf
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
-from streamweave_lab.showing import instant, show
+from streamweave_lab.helpers.showing import instant, show
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Split

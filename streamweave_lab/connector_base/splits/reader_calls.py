@@ -15,7 +15,6 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.own_thread import OwnThread
 from streamweave_lab.connector_base.splits.in_splits import own_parts
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
@@ -23,8 +22,9 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.graph.items.iterators import MOST_COLLECTED, too_many
 from streamweave_lab.graph.source import ACKNOWLEDGED, Since
-from streamweave_lab.showing import show
-from streamweave_lab.threads import outcome_of
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import show
+from streamweave_lab.helpers.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.source import SplitSource

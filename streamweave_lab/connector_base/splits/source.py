@@ -24,7 +24,6 @@ from math import inf
 from threading import get_ident
 from typing import Any, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.connector_base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connector_base.splits.place import SplitPlace
 from streamweave_lab.connector_base.splits.progress import ShardProgress
@@ -33,12 +32,13 @@ from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connector_base.splits.reader_calls import MAX_SPLITS, ReaderCalls
 from streamweave_lab.connector_base.splits.split import Split, Steps
 from streamweave_lab.connector_base.splits.splits import MAX_LEAD_SECONDS, Splits
-from streamweave_lab.durations import Duration, Seconds, seconds_if_duration
 from streamweave_lab.errors import GapError
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.source import Since, lag_and_idle_after
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, VirtualClock
+from streamweave_lab.helpers.durations import Duration, Seconds, seconds_if_duration
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.state.committing import Committing
 

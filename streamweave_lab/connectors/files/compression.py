@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import IO, Any
 
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 CHUNK_BYTES = 64 * 1024
 """The largest size of a chunk, in bytes."""

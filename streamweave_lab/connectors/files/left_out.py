@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from streamweave_lab.connectors.files.not_data import LeftOut, original_of
 from streamweave_lab.graph.node import Node
-from streamweave_lab.showing import some_of
+from streamweave_lab.helpers.showing import some_of
 
 TRANSIENT = (LeftOut.UNFINISHED, LeftOut.LOCK)
 """Such files come and go in a followed folder."""

@@ -20,13 +20,13 @@ from uuid import uuid4
 
 from pydantic import SecretStr
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.secrets import SHORTEST, secrets_in, with_masks
 from streamweave_lab.connectors.files.urls import Url, is_url, plain_options
 from streamweave_lab.errors import AwayError, GraphError, ServerError
-from streamweave_lab.extras import needing
-from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.network_errors import http_status_of, is_connection_error, wrapped_errors
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.network_errors import http_status_of, is_connection_error, wrapped_errors
 from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.outages import NeverAnsweredError
 from streamweave_lab.state.system_files import sync_file, sync_folder

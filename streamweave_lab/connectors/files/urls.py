@@ -27,8 +27,8 @@ from streamweave_lab.connectors.files.lake_folders import LakeFolder, remote_tab
 from streamweave_lab.connectors.files.web.errors import DownloadError
 from streamweave_lab.connectors.files.web.pages import linked_files, refuse_web_page
 from streamweave_lab.connectors.files.web.retries import RETRY_SECONDS, Retries
-from streamweave_lab.extras import needing
-from streamweave_lab.installation import install_command
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.installation import install_command
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.files.web.download import Download

@@ -51,7 +51,7 @@ from streamweave_lab.connectors.formats.record_types import Field, builder, fiel
 from streamweave_lab.connectors.formats.shared_types import TypeWatch, merges_texts
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.graph.fields.uses import NO_USES, FieldUses, Use
-from streamweave_lab.showing import did_you_mean
+from streamweave_lab.helpers.showing import did_you_mean
 
 __all__ = ["RowTypes", "Spelling"]
 

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from streamweave_lab.showing import some_of
+from streamweave_lab.helpers.showing import some_of
 
 NAME_THE_TYPES = "give the source types= to decide it, such as types={{{name!r}: float}} or types={{{name!r}: str}}"
 """The end of a warning, with the place `{name}` for a column."""

@@ -18,7 +18,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from streamweave_lab.connectors.formats.cell_values import MISSING, is_date, is_number
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence

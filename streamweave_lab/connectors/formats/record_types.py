@@ -16,7 +16,7 @@ from typing_extensions import is_typeddict
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.dict_rows import RowBuilder, dict_builder
-from streamweave_lab.typehints import signature_of
+from streamweave_lab.helpers.typehints import signature_of
 
 
 class Field(NamedTuple):

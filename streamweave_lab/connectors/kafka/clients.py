@@ -17,9 +17,9 @@ from typing import Any, TypeVar
 
 from confluent_kafka import KafkaError, KafkaException
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.kafka.server import KafkaServer, client_settings
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.logins import LoginFunction
 
 C = TypeVar("C")

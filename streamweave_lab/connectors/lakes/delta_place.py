@@ -11,7 +11,7 @@ from streamweave_lab.connector_base.output_paths import url_in
 from streamweave_lab.connectors.files.objects import ObjectFolder, s3fs_options
 from streamweave_lab.connectors.files.urls import plain_options
 from streamweave_lab.connectors.lakes.library_calls import LibraryCalls
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 if TYPE_CHECKING:
     from deltalake import DeltaTable

@@ -14,7 +14,6 @@ from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connectors.files.file_set import File, FileSet, Listing
 from streamweave_lab.connectors.files.read.reader import Reader, result_of
 from streamweave_lab.connectors.files.read.records.file import OtherFileError, Progress, ReadResult
@@ -23,6 +22,7 @@ from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.lakes.delta_read_files import TableContent
 from streamweave_lab.connectors.lakes.delta_read_log import READ_ANEW, ChangedError, DeltaLog, Files, Version
 from streamweave_lab.errors import AwayError, GapError, ServerError, StateError
+from streamweave_lab.helpers.clock import VirtualClock
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Steps

@@ -23,13 +23,13 @@ from streamweave_lab.connectors.files.file_set import FileSet, Listing, Warn
 from streamweave_lab.connectors.files.read.columnar.sources import _ColumnarSource
 from streamweave_lab.connectors.files.urls import warn_nobody
 from streamweave_lab.connectors.lakes.delta_place import DeltaPlace
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.graph.source import Since, Source
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.committing import Committing
 
 if TYPE_CHECKING:

@@ -12,12 +12,12 @@ from streamweave_lab.connectors.files.objects import keep_secret
 from streamweave_lab.connectors.lakes.delta_place import DeltaPlace
 from streamweave_lab.connectors.lakes.lake_sink import LakeMode, LakeSink
 from streamweave_lab.connectors.sql.statements import key_columns
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.changes.edges import TakesChanges
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.node import Node
+from streamweave_lab.helpers.durations import Duration
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.lakes.lake_format import LakeFormat

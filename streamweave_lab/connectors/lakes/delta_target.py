@@ -18,11 +18,11 @@ import pyarrow.parquet as pq
 from deltalake.exceptions import CommitFailedError, DeltaError
 from deltalake.transaction import AddAction, CommitProperties, RemoveAction, Transaction
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.write.staged.saved import Claim, PublishedFile
 from streamweave_lab.connectors.files.write.staged.target import Change
 from streamweave_lab.connectors.lakes.lake_target import LakeKeys, LakeTarget
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.lakes.delta_table import DeltaTable

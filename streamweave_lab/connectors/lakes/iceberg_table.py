@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any, Self
 from streamweave_lab.connectors.files.objects import S3_VARIABLES, ObjectFolder, with_secrets
 from streamweave_lab.connectors.files.urls import plain_options
 from streamweave_lab.connectors.lakes.lake_sink import LakeMode, LakeSink
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.expressions import col
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import needing
 
 if TYPE_CHECKING:
     from pyiceberg.catalog import Catalog

@@ -8,7 +8,6 @@ from copy import copy
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Self, cast
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.output_paths import check_mode_and_limits
@@ -16,11 +15,12 @@ from streamweave_lab.connectors.files.write.file_sink import FEWEST_IN_COLUMNS
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning
 from streamweave_lab.connectors.files.write.spooled.spools import Limits
 from streamweave_lab.connectors.files.write.staged.destination import StagedDestination
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.edges import ChangeFeed
 from streamweave_lab.graph.on_columns import TakesColumns, as_rows
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -25,7 +25,7 @@ from streamweave_lab.connectors.files.write.staged.target import Change, Target
 from streamweave_lab.connectors.lakes.lake_format import LakeFormat, with_text_for_unknown
 from streamweave_lab.connectors.lakes.library_calls import LibraryCalls
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import some_of
+from streamweave_lab.helpers.showing import some_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.lakes.lake_sink import LakeSink

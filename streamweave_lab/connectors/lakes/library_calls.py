@@ -10,9 +10,9 @@ from collections.abc import Callable, Mapping
 from math import inf
 from typing import Any, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.objects import ObjectFolder, masked
 from streamweave_lab.errors import AwayError, ServerError, StreamweaveError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.outages import NeverAnsweredError, may_pass
 
 T = TypeVar("T")

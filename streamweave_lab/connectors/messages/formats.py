@@ -13,10 +13,10 @@ from typing import Any, Literal
 
 from streamweave_lab.errors import AwayError, GraphError, ServerError
 from streamweave_lab.graph.checks.user_functions import check_function
-from streamweave_lab.network_errors import http_status_of, wrapped_errors
-from streamweave_lab.showing import show, show_error
+from streamweave_lab.helpers.network_errors import http_status_of, wrapped_errors
+from streamweave_lab.helpers.showing import show, show_error
+from streamweave_lab.helpers.typehints import signature_of
 from streamweave_lab.state.outages import may_pass
-from streamweave_lab.typehints import signature_of
 
 Format = Literal["json", "text", "bytes"] | Callable[..., Any]
 

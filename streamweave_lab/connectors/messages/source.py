@@ -17,7 +17,6 @@ from math import inf
 from typing import Any, Generic, Literal, TypeVar
 from warnings import warn
 
-from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.checks import check_choice
 from streamweave_lab.connector_base.server import S, Served, ServerArgument
@@ -26,11 +25,12 @@ from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.messages.decoding import Decoder, OriginOf, Payload
 from streamweave_lab.connectors.messages.formats import Format, check_format
 from streamweave_lab.connectors.messages.message import Origin
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
-from streamweave_lab.showing import how_many, show
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, VirtualClock
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.showing import how_many, show
 
 T = TypeVar("T")
 

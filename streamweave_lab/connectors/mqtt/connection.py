@@ -27,11 +27,11 @@ from paho.mqtt.enums import CallbackAPIVersion, MQTTProtocolVersion
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.secrets import revealed
 from streamweave_lab.connectors.mqtt.server import MQTTServer
 from streamweave_lab.connectors.mqtt.takeovers import TakeoverDetector
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.logins import present_login
 
 MAX_UNACKNOWLEDGED = 65_535

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 
 from paho.mqtt.client import MQTTMessage
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.mqtt.connection import MAX_UNACKNOWLEDGED, Connection
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 # The limits of an inbox. MQTT's own limit for unacknowledged messages counts neither bytes nor messages with QoS 0,
 # which are never acknowledged.

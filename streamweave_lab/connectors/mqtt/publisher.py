@@ -15,7 +15,6 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connectors.messages.message import Message, pairs_of
 from streamweave_lab.connectors.mqtt.connection import (
@@ -28,7 +27,8 @@ from streamweave_lab.connectors.mqtt.connection import (
 from streamweave_lab.connectors.mqtt.server import check_topic, header_text
 from streamweave_lab.connectors.mqtt.takeovers import TakeoverDetector
 from streamweave_lab.errors import AwayError, ServerError
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import show
 
 if TYPE_CHECKING:
     from paho.mqtt.properties import Properties

@@ -26,7 +26,6 @@ from typing import TYPE_CHECKING, Any
 
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.messages.message import Origin, headers_of
 from streamweave_lab.connectors.mqtt.connection import (
@@ -40,7 +39,8 @@ from streamweave_lab.connectors.mqtt.connection import (
 from streamweave_lab.connectors.mqtt.inbox import Arrival, Inbox
 from streamweave_lab.connectors.mqtt.server import is_shared_subscription
 from streamweave_lab.errors import AwayError, ServerError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.mqtt.source import MQTT

@@ -13,7 +13,7 @@ from pydantic import field_validator
 
 from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.errors import GraphError
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 _DEFAULT_PORTS = {"mqtt": 1883, "mqtts": 8883}
 _FORBIDDEN_CHARACTER = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff\ufdd0-\ufdef\ufffe\uffff]")

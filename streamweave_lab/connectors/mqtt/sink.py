@@ -16,10 +16,10 @@ from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import picker
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import show
 
 
 class MQTTTopic(MessageSink[MQTTServer]):

@@ -22,11 +22,11 @@ from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
 from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic, is_shared_subscription
 from streamweave_lab.connectors.mqtt.takeovers import TakeoverDetector
-from streamweave_lab.durations import Duration, seconds_from_zero
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
+from streamweave_lab.helpers.durations import Duration, seconds_from_zero
+from streamweave_lab.helpers.extras import needing
 
 T = TypeVar("T")
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 # So many disconnects within so many seconds look like a takeover.
 _SUSPICIOUS_DISCONNECTS = 3

@@ -33,8 +33,8 @@ from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
 from streamweave_lab.graph.fields.uses import NO_USES, FieldUses
 from streamweave_lab.graph.items.dict_rows import dict_builder
-from streamweave_lab.grouping import grouped
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import show
 
 Fields = list[bytes]
 """Names and values in turn."""

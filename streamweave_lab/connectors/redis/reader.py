@@ -22,7 +22,6 @@ from itertools import chain, islice
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.redis.connection import Command, Connection, FullError
 from streamweave_lab.connectors.redis.position import (
@@ -35,6 +34,7 @@ from streamweave_lab.connectors.redis.position import (
     seconds_of_id,
 )
 from streamweave_lab.errors import ServerError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.redis.entries import EntryValues

@@ -13,7 +13,7 @@ from pydantic import model_validator
 
 from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.errors import GraphError
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 _EXAMPLES = "redis://host:6379/0, rediss://host:6379/0 with TLS, or unix:///run/redis.sock?db=0"
 _ALLOWED_PARAMETERS = ("db", "socket_timeout", "socket_connect_timeout", "client_name")

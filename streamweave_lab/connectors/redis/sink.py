@@ -20,8 +20,8 @@ from streamweave_lab.connectors.messages.source import OnGap
 from streamweave_lab.connectors.redis.entries import Fields, entry_of
 from streamweave_lab.connectors.redis.server import RedisServer, check_field
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import show
 
 
 class RedisStream(MessageSink[RedisServer]):

@@ -31,13 +31,13 @@ from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource,
 from streamweave_lab.connectors.redis.entries import EntryValues, Fields, as_dict, field_value
 from streamweave_lab.connectors.redis.position import BEGINNING, MAX_ID_PART, EntryId, parse_id, seconds_of_id
 from streamweave_lab.connectors.redis.server import RedisServer, check_field
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of, time_function
 from streamweave_lab.graph.fields.uses import ONLY_MISSING, FieldUses, GivesTexts, Use
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import show
 
 T = TypeVar("T", default=Any)
 

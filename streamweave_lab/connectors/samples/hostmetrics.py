@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from streamweave_lab.connector_base.checks import check_limit
-from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.source import END, Poll, Source, Wait
+from streamweave_lab.helpers.durations import Duration, as_seconds
+from streamweave_lab.helpers.extras import needing
 from streamweave_lab.operators.clocked.timers import WallTime
 
 

@@ -20,9 +20,9 @@ from typing import Any, Literal, NamedTuple
 
 from streamweave_lab.connector_base.checks import check_choice
 from streamweave_lab.connectors.samples.recorded import Recorded, Speed, Timed
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import MissingExtraError
-from streamweave_lab.extras import ASKED_FOR
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import ASKED_FOR
 
 TOTAL = 336_776
 """How many rows the table has."""

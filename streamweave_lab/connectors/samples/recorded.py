@@ -16,11 +16,11 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from streamweave_lab.connector_base.checks import check_limit
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_callback
 from streamweave_lab.graph.port import O_co
 from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
+from streamweave_lab.helpers.durations import Duration
 from streamweave_lab.operators.replay.pace import ReplayPace
 
 Speed = float | None

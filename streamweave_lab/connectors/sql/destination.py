@@ -43,9 +43,9 @@ from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
 from streamweave_lab.graph.items.item_fields import fields_of
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
 from streamweave_lab.graph.values.node_warnings import current_node_warnings
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.newest.order_watch import SAMPLED, OlderItemWatch
 from streamweave_lab.operators.newest.rule import is_deletion
-from streamweave_lab.showing import show
 from streamweave_lab.state.stores.database import Database
 
 D = TypeVar("D", bound=Database)

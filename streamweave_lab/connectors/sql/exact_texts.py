@@ -14,9 +14,9 @@ from decimal import Decimal
 from typing import Any, cast
 from uuid import UUID
 
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.items.plain_values import to_plain
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import show
 
 _has_nanoseconds = re.compile(r"\.\d{6}0*[1-9]").search
 

@@ -19,8 +19,8 @@ from pydantic import Field, SecretStr, field_validator, model_validator
 from streamweave_lab.config.model import live
 from streamweave_lab.config.secrets import Secrets, with_masks
 from streamweave_lab.connector_base.server import ServerSettings
-from streamweave_lab.durations import seconds_if_duration
 from streamweave_lab.errors import ServerError
+from streamweave_lab.helpers.durations import seconds_if_duration
 from streamweave_lab.state.logins import LoginFunction, present_login
 
 _HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)

@@ -22,7 +22,7 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.node import role_of
-from streamweave_lab.showing import did_you_mean, how_many, show, some_of
+from streamweave_lab.helpers.showing import did_you_mean, how_many, show, some_of
 from streamweave_lab.status.document import BreakpointStatus
 
 if TYPE_CHECKING:

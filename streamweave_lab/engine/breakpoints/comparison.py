@@ -10,7 +10,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 
 from streamweave_lab.graph.fields.expressions import Expression, col
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 When = Expression | Callable[[Any], object] | Mapping[str, Any]
 """The condition of a breakpoint. A mapping has the members of a Comparison."""

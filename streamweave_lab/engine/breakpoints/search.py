@@ -28,8 +28,8 @@ from streamweave_lab.graph.on_columns import InColumns, NeedsRows
 from streamweave_lab.graph.values.kinds import number_in
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.graph.values.node_warnings import CURRENT_RUN
-from streamweave_lab.masking.undeclared_secrets import may_be_secret
-from streamweave_lab.showing import cut_to, show, show_text
+from streamweave_lab.helpers.masking.undeclared_secrets import may_be_secret
+from streamweave_lab.helpers.showing import cut_to, show, show_text
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution

@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.checkpoints.commit_calls import NodeError
 from streamweave_lab.engine.checkpoints.writer import Cut
 from streamweave_lab.engine.core.failures.stopped_state import unread_by
@@ -23,6 +22,7 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.snapshots.capture import capture
 from streamweave_lab.engine.core.snapshots.unread import UNREAD
 from streamweave_lab.errors import StateError, user_failure
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.codec.codec import encode
 
 if TYPE_CHECKING:

@@ -21,14 +21,15 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.engine.core.failures.contained_exits import is_loop_ending
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.errors import AwayError, StateError, user_failure
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import Source
-from streamweave_lab.showing import show_text
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, VirtualClock
+from streamweave_lab.helpers.showing import show_text
+from streamweave_lab.helpers.threads import in_thread, outcome_of
 from streamweave_lab.state.committing import CommitLink, Committing, ShardedStart
 from streamweave_lab.state.outages import (
     FIRST_ANSWER_PATIENCE,
@@ -40,7 +41,6 @@ from streamweave_lab.state.outages import (
     never_answered,
 )
 from streamweave_lab.status.condition import Condition, reason
-from streamweave_lab.threads import in_thread, outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import NodeSnapshot

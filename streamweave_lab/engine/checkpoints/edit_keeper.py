@@ -17,19 +17,19 @@ from functools import partial
 from typing import Protocol
 from weakref import proxy
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.execution_parts import Reloads
 from streamweave_lab.errors import StateError, user_failure
-from streamweave_lab.showing import cut_to, show_error, show_text
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import cut_to, show_error, show_text
+from streamweave_lab.helpers.threads import in_thread, outcome_of, soon_on
 from streamweave_lab.state import before_edits
 from streamweave_lab.state.before_edits import Edited, KeptCheckpoint
 from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.threads import in_thread, outcome_of, soon_on
 
 Copy = Callable[[str], Savepoint]
 """Copies the state before an edit to the given name. It blocks. Raises: StateError."""

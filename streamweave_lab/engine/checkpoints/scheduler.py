@@ -36,9 +36,9 @@ from streamweave_lab.engine.core.snapshots.unread import waiting_items
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.reports import Checkpointed
-from streamweave_lab.engine.resuming.asking import note_forgotten
 from streamweave_lab.engine.resuming.earlier_runs import show_earlier_runs
 from streamweave_lab.engine.resuming.going_back import WayBack
+from streamweave_lab.engine.resuming.trials.asking import note_forgotten
 from streamweave_lab.engine.starting.begin_sinks import (
     DriverCall,
     StartSteps,
@@ -49,6 +49,7 @@ from streamweave_lab.errors import StateError, WentBackError, user_failure
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.state.file_errors import is_disk_full, is_outage
 from streamweave_lab.state.outages import is_locked_or_away, never_answered, problem_code
 from streamweave_lab.state.pieces import LostPiecesError
@@ -56,7 +57,6 @@ from streamweave_lab.state.savepoint_returns import note_return
 from streamweave_lab.state.store import Info, Reason
 from streamweave_lab.status.condition import Condition
 from streamweave_lab.status.signals.figures import CHECKPOINTS_SHOWN, CheckpointRecord
-from streamweave_lab.threads import outcome_of
 
 T = TypeVar("T")
 

@@ -13,12 +13,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config, lasting_values
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.changed_keys import LoggedState
 from streamweave_lab.errors import StateError, StoreHeldError, user_failure
-from streamweave_lab.showing import show, show_text
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import show, show_text
 from streamweave_lab.state.before_edits import check_size, copy_checkpoint
 from streamweave_lab.state.outages import is_locked_or_away
 from streamweave_lab.state.pieces import takes_pieces

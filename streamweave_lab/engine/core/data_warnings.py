@@ -23,7 +23,7 @@ from streamweave_lab.graph.fields.optional import FieldPresence, presence_of
 from streamweave_lab.graph.fields.source_zones import zone_given_to
 from streamweave_lab.graph.items.date_formats import is_utc
 from streamweave_lab.graph.walks import nodes_before
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.status.losses import SHARD_ORDER
 
 if TYPE_CHECKING:

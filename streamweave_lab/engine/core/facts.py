@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from streamweave_lab.engine.core.failures.error_kinds import ErrorKind
-from streamweave_lab.engine.core.failures.failed_frames import FailedFrames
+from streamweave_lab.engine.core.failures.failed_stacks import FailedFrames
 from streamweave_lab.engine.core.failures.memory_reserve import release_reserve_if_full
 from streamweave_lab.engine.core.interfaces import (
     NO_ITEM,

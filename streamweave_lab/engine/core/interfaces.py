@@ -15,14 +15,14 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Protocol
 
-from streamweave_lab.clock import Clock, HeldClock
 from streamweave_lab.engine.core.event_time.watermarks import InputFrontier
 from streamweave_lab.engine.core.failures.clean_ups import CleanUps
 from streamweave_lab.engine.core.failures.error_kinds import OTHER_ERRORS, ErrorKind
-from streamweave_lab.engine.core.failures.failed_frames import FailedFrames
+from streamweave_lab.engine.core.failures.failed_stacks import FailedFrames
 from streamweave_lab.graph.batch import Barrier, Failure
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.operators.values.exact_time import Grid
+from streamweave_lab.helpers.clock import Clock, HeldClock
+from streamweave_lab.operators.exact_time import Grid
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.admission import SourceAdmission

@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Protocol, cast
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.tuning import tuning_of
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.splits.in_splits import InSplits
@@ -35,13 +34,14 @@ from streamweave_lab.engine.core.runners.split_source import SplitsRunner
 from streamweave_lab.engine.core.runners.streaming import StreamingRunner
 from streamweave_lab.engine.core.runners.waiting_node import AsyncRetryRunner, WaitingRunner
 from streamweave_lab.engine.core.snapshots.capture import Restorable, capture, restore
-from streamweave_lab.engine.core.snapshots.initials import initials_of
+from streamweave_lab.engine.core.snapshots.marks.initials import initials_of
 from streamweave_lab.engine.core.snapshots.own_state import own_state_of
 from streamweave_lab.engine.core.snapshots.unread import UNREAD
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.graph.source import AsyncSource, Source, TimeOrigin
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.operators.clocked.delay import WaitingStep
 from streamweave_lab.operators.map import FlatMap, Map
 from streamweave_lab.operators.replay.replay import PacedAsyncReplay
@@ -95,7 +95,7 @@ def runner_class(core: Turns, node: Node) -> type[NodeRunner]:
 
         return WorkersRunner
     if core.clock is SYSTEM_CLOCK and facts_of(node).takes_tables:
-        from streamweave_lab.engine.core.columns.frames import MapBatchesRunner  # as slow to import
+        from streamweave_lab.engine.core.columns.map_batches import MapBatchesRunner  # as slow to import
 
         return MapBatchesRunner
     if isinstance(node, FlatMap) and node._streams:

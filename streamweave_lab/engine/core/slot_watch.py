@@ -17,9 +17,9 @@ from streamweave_lab.operators.replay.replay import Replay
 from streamweave_lab.status.full_slots import Calls, FullSlots, NextLimit
 
 if TYPE_CHECKING:
-    from streamweave_lab.clock import Clock
     from streamweave_lab.engine.core.interfaces import Turns
     from streamweave_lab.engine.core.runners.node import NodeRunner
+    from streamweave_lab.helpers.clock import Clock
 
 _FULL = 0.9
 """Slots are full if this share of them is in use, as for the bottleneck."""

@@ -20,7 +20,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from random import Random
 
-from streamweave_lab.clock import Clock, HeldClock
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.admission import SourceAdmission
 from streamweave_lab.engine.core.barriers import BarrierTracker
@@ -51,14 +50,15 @@ from streamweave_lab.engine.core.runners.base import NodeFailed
 from streamweave_lab.engine.core.runners.fusion import chains
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start
+from streamweave_lab.engine.core.snapshots.marks.code_marks import code_at_the_start
 from streamweave_lab.engine.core.watchers.attach import attach_watchers
 from streamweave_lab.graph.fields.tracing import tell_of_uses
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.values.node_warnings import CURRENT_RUN
-from streamweave_lab.operators.values.exact_time import granularity, grid_of
+from streamweave_lab.helpers.clock import Clock, HeldClock
+from streamweave_lab.operators.exact_time import granularity, grid_of
 
 _TIME_FOR_CALLS = 0.005
 """Seconds after a turn of a slow node in which the async nodes before it may begin new calls."""

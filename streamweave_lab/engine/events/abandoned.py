@@ -14,9 +14,9 @@ from typing import Any
 
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.readings.node_counts import read_count
-from streamweave_lab.platforms.hosts import in_kernel
-from streamweave_lab.showing import how_many, printable
-from streamweave_lab.tracebacks.script_end import Script, ends_with_zero
+from streamweave_lab.helpers.platforms.hosts import in_kernel
+from streamweave_lab.helpers.showing import how_many, printable
+from streamweave_lab.helpers.tracebacks.script_end import Script, ends_with_zero
 
 
 class _ExitState:

@@ -15,8 +15,6 @@ from contextlib import contextmanager, suppress
 from threading import RLock
 from typing import Any, NamedTuple
 
-from streamweave_lab.actor import ACTING, NOBODY
-from streamweave_lab.clock import SYSTEM_CLOCK, Clock, VirtualClock
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.core.failures.interrupts import callback_failure
 from streamweave_lab.engine.core.interfaces import NO_ITEM, ItemsRefused
@@ -24,8 +22,10 @@ from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.events.refused_items import RefusalExamples
 from streamweave_lab.graph.checks.user_functions import kind_of
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item
-from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.showing import printable, show_text, show_traceback
+from streamweave_lab.helpers.actor import ACTING, NOBODY
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, Clock, VirtualClock
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.showing import printable, show_text, show_traceback
 from streamweave_lab.status.document import ROUTINE_EVENTS, EndCause, EventStatus
 from streamweave_lab.status.losses import LOSS_WARNINGS, Loss, by_the_end, leftovers_text, losses_text, order_topic
 

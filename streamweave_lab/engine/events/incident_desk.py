@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from streamweave_lab.actor import actor
 from streamweave_lab.engine.events.event_log import Events
+from streamweave_lab.helpers.actor import actor
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.incidents.incident import IncidentStatus, Mute
 from streamweave_lab.status.incidents.memory import Memory

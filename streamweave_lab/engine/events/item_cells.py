@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from streamweave_lab.errors import user_failure
-from streamweave_lab.showing import cut_to, instant, printable_line, show_briefly, show_text
+from streamweave_lab.helpers.showing import cut_to, instant, printable_line, show_briefly, show_text
 
 LONGEST_CELL = 100
 """Characters of a field's name, and of its value."""
@@ -25,7 +25,12 @@ def cells_of(item: Any, hide: Callable[[str], str], margin: int) -> tuple[ItemCe
 
     `hide` masks secrets. It sees `margin` characters more than are shown, to find one that the cut would halve.
     """
-    from streamweave_lab.tables.cells import EventTime, is_number, is_split, values_of  # it imports the windows
+    from streamweave_lab.tables_and_charts.cells import (  # it imports the windows
+        EventTime,
+        is_number,
+        is_split,
+        values_of,
+    )
 
     limit = LONGEST_CELL + margin
 

@@ -26,10 +26,10 @@ from streamweave_lab.graph.items.redaction import (
     redact_traceback,
     show_item,
 )
+from streamweave_lab.helpers.showing import LONGEST, cut_to, printable_line, show_briefly, show_text
+from streamweave_lab.helpers.tracebacks.own_line import end_of
 from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.key_texts import key_text
-from streamweave_lab.showing import LONGEST, cut_to, printable_line, show_briefly, show_text
-from streamweave_lab.tracebacks.own_line import end_of
 
 LONGEST_SECRET = 4000
 """A text is first made this many characters too long: a secret that is cut in half could not be found and masked."""
@@ -128,7 +128,7 @@ class ItemTexts:
 
 
 def _earlier_values(change: RowChange[Any]) -> dict[str, Any] | None:
-    from streamweave_lab.tables.cells import values_of  # it imports the windows
+    from streamweave_lab.tables_and_charts.cells import values_of  # it imports the windows
 
     try:
         return earlier_values(change, values_of)

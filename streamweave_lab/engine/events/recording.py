@@ -27,18 +27,18 @@ from pydantic import ByteSize, TypeAdapter
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.events.trends import TrendWatch
 from streamweave_lab.engine.lifecycle import Lifecycle
-from streamweave_lab.platforms.background import HAS_THREADS
+from streamweave_lab.helpers.platforms.background import HAS_THREADS
+from streamweave_lab.helpers.showing import byte_size, printable, show
+from streamweave_lab.helpers.threads import soon_on
 from streamweave_lab.recording.archive import RunArchive
 from streamweave_lab.recording.entries import last_heartbeat
 from streamweave_lab.recording.reading import Record, RecordedRun
 from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.recording.writer import FIRST_SECONDS, LAST_SECONDS, RecordTarget, RecordWriter
-from streamweave_lab.showing import byte_size, printable, show
 from streamweave_lab.state.record_storage import RecordStorage, record_storage_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
-from streamweave_lab.threads import soon_on
 
 RECORD_BYTES = 20_000_000
 """The size of a record unless `record=` gives another."""

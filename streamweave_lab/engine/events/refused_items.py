@@ -11,12 +11,12 @@ from math import inf
 from pathlib import PurePath
 from typing import Any, NamedTuple
 
-from streamweave_lab.clock import Clock
 from streamweave_lab.engine.core.failures.error_kinds import ErrorKind
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.code.generated import GENERATED
-from streamweave_lab.installation import PACKAGE_FOLDER
+from streamweave_lab.helpers.clock import Clock
+from streamweave_lab.helpers.installation import PACKAGE_FOLDER
 from streamweave_lab.status.document import RefusalStatus, RefusedItem
 from streamweave_lab.status.shards.refusals import EXAMPLES, merged
 

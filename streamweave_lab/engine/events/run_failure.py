@@ -14,9 +14,9 @@ from streamweave_lab.engine.core.interfaces import NO_ITEM
 from streamweave_lab.errors import RunFailedError, StreamweaveError
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.showing import show, show_text
+from streamweave_lab.helpers.showing import show, show_text
+from streamweave_lab.helpers.tracebacks.masked_cause import masked_cause
 from streamweave_lab.state.outages import problem_code
-from streamweave_lab.tracebacks.masked_cause import masked_cause
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution

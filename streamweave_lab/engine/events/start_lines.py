@@ -21,13 +21,13 @@ from itertools import count
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from streamweave_lab.engine.any_run import AnyRun
-from streamweave_lab.extras import optional
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import ClosedPath
-from streamweave_lab.installation import PACKAGE
-from streamweave_lab.masking.undeclared_secrets import TELLING_WORDS
-from streamweave_lab.platforms.hosts import cells_until, reruns_cells, variables
+from streamweave_lab.helpers.extras import optional
+from streamweave_lab.helpers.installation import PACKAGE
+from streamweave_lab.helpers.masking.undeclared_secrets import TELLING_WORDS
+from streamweave_lab.helpers.platforms.hosts import cells_until, reruns_cells, variables
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import BaseRun

@@ -18,11 +18,11 @@ from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.events.ways_on import failure_help
 from streamweave_lab.engine.readings.read_losses import has_no_viewer
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.extras import optional
-from streamweave_lab.platforms.background import call_after
-from streamweave_lab.platforms.hosts import in_kernel, running_shell, say
-from streamweave_lab.platforms.marimo import in_this_session
-from streamweave_lab.showing import printable
+from streamweave_lab.helpers.extras import optional
+from streamweave_lab.helpers.platforms.background import call_after
+from streamweave_lab.helpers.platforms.hosts import in_kernel, running_shell, say
+from streamweave_lab.helpers.platforms.marimo import in_this_session
+from streamweave_lab.helpers.showing import printable
 
 R = TypeVar("R", bound="BaseRun")
 

@@ -10,8 +10,8 @@ from collections.abc import Callable
 from concurrent.futures import Future, wait
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.events.recording import RunRecording
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.recording.writer import LAST_SECONDS
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd

@@ -15,13 +15,13 @@ from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.events.start_lines import StartLines, starts_a_run
 from streamweave_lab.engine.profiling.sources import own_sources
 from streamweave_lab.errors import is_fault_of_item
-from streamweave_lab.platforms.hosts import reruns_cells
+from streamweave_lab.helpers.platforms.hosts import reruns_cells
+from streamweave_lab.helpers.tracebacks.debugger import can_debug
+from streamweave_lab.helpers.tracebacks.own_line import CodeOwner, owner_of
+from streamweave_lab.helpers.tracebacks.shortening import failing_call
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import failed_at, failure_of
 from streamweave_lab.status.losses import with_advice
-from streamweave_lab.tracebacks.debugger import can_debug
-from streamweave_lab.tracebacks.frames import failing_call
-from streamweave_lab.tracebacks.own_line import CodeOwner, owner_of
 
 _MAX_FRAMES = 5
 _FRAME_WITH_CODE = re.compile(r'File "([^"]+)", line (\d+), in (.+)\n +(?!File ")(.+)')

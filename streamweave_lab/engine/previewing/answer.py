@@ -12,8 +12,8 @@ from html import escape
 from typing import Any, NamedTuple
 
 from streamweave_lab.engine.events.item_cells import ItemCell
-from streamweave_lab.platforms.hosts import styled
-from streamweave_lab.showing import did_you_mean, how_many
+from streamweave_lab.helpers.platforms.hosts import styled
+from streamweave_lab.helpers.showing import did_you_mean, how_many
 
 SHOWN_ROWS = 50
 """The most rows of each kind that a sink has as text."""

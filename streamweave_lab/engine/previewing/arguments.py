@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from streamweave_lab.durations import Duration, as_seconds
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.durations import Duration, as_seconds
+from streamweave_lab.helpers.showing import show
 
 USUAL_ITEMS = 2000
 MOST_ITEMS = 100_000

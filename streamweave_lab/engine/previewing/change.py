@@ -16,7 +16,7 @@ from streamweave_lab.config.sources import Layer
 from streamweave_lab.config.tuning import dotted, tuned_values, tuning_of
 from streamweave_lab.engine.checkpoints.writer import Cut
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.snapshots.views import check_views
+from streamweave_lab.engine.core.snapshots.marks.views import check_views
 from streamweave_lab.engine.reconfigure.fitting import (
     config_for_start,
     plan_for_graph,
@@ -25,13 +25,13 @@ from streamweave_lab.engine.reconfigure.fitting import (
 )
 from streamweave_lab.engine.reconfigure.lasting import carry
 from streamweave_lab.engine.reconfigure.requests import has_field, request_change, request_tuning
-from streamweave_lab.engine.replacing.live_state import resume_from_memory
-from streamweave_lab.engine.resuming.changed_nodes import describe_node_changes
+from streamweave_lab.engine.resuming.edits.changed_nodes import describe_node_changes
+from streamweave_lab.engine.resuming.replacing.live_state import resume_from_memory
 from streamweave_lab.errors import ConfigError, GraphError, StateError
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.values.copies import copy_state
+from streamweave_lab.operators.deep_copies.copies import copy_state
 
 Convert = Callable[[str], Any]
 

@@ -28,9 +28,9 @@ from streamweave_lab.engine.lifecycle import State, busy_nodes
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.on_columns import InColumns
+from streamweave_lab.helpers.showing import byte_size, duration, some_of
 from streamweave_lab.operators.contents.memory import memory_of
-from streamweave_lab.operators.values.copies import Copier, OverBudgetError, copying_snapshot
-from streamweave_lab.showing import byte_size, duration, some_of
+from streamweave_lab.operators.deep_copies.copies import Copier, OverBudgetError, copying_snapshot
 
 MOST_STATE_BYTES = 256_000_000
 """Of all nodes together. Each version has a copy."""

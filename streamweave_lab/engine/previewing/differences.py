@@ -10,12 +10,12 @@ from collections import Counter, deque
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from streamweave_lab.graph.copying.imprints import Imprint
+from streamweave_lab.graph.copying.value_shapes import SCALARS, shape_of
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.walks import edges_before
-from streamweave_lab.operators.values.imprints import Imprint
-from streamweave_lab.operators.values.value_shapes import SCALARS, shape_of
-from streamweave_lab.showing import show_text
+from streamweave_lab.helpers.showing import show_text
 
 _DEEPEST = 30
 Sent = tuple[Graph, Mapping[str, int]]
@@ -118,7 +118,7 @@ def _unmatched(contents: list[str], others: list[str]) -> list[int]:
 def _paired_by_key(
     before: list[Any], after: list[Any], removed: list[int], added: list[int], key: Sequence[str]
 ) -> list[tuple[int, int]]:
-    from streamweave_lab.tables.cells import values_of  # it imports the windows
+    from streamweave_lab.tables_and_charts.cells import values_of  # it imports the windows
 
     old, new = (
         [{name: content_of(value) for name, value in values_of(row).items()} for row in rows]

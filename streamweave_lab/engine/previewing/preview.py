@@ -15,10 +15,9 @@ from functools import partial
 from math import inf
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import NO_ITEM
-from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start
+from streamweave_lab.engine.core.snapshots.marks.code_marks import code_at_the_start
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.previewing.answer import SHOWN_ROWS, Preview, RowText, RowTexts, SinkPreview
@@ -31,9 +30,10 @@ from streamweave_lab.engine.tracing.copies import is_sink
 from streamweave_lab.graph.facts import facts_of, has_own_code
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.platforms import refuse_in_browser
-from streamweave_lab.showing import duration, how_many, printable_line, some_of
-from streamweave_lab.threads import in_thread
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.platforms import refuse_in_browser
+from streamweave_lab.helpers.showing import duration, how_many, printable_line, some_of
+from streamweave_lab.helpers.threads import in_thread
 
 _LEAST_SECONDS = 1.0
 """The versions get at least so long, however short the timeout is."""

@@ -15,13 +15,11 @@ from functools import partial
 from math import inf
 from typing import Any, cast
 
-from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.engine.core.interfaces import Fact, NodeSnapshot, RunFailed, Turns
 from streamweave_lab.engine.core.opening import open_nodes
 from streamweave_lab.engine.core.runners.base import NodeFailed
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.core.watchers.state_size import state_bytes_of
 from streamweave_lab.engine.event_loop import LoopScheduler
@@ -30,22 +28,24 @@ from streamweave_lab.engine.previewing.change import Convert, GraphVersion
 from streamweave_lab.engine.previewing.copying import Event, copy_of_items
 from streamweave_lab.engine.previewing.differences import digest_of
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners
-from streamweave_lab.engine.resuming.shadow import sink_stand_in
+from streamweave_lab.engine.resuming.trials.shadow import sink_stand_in
 from streamweave_lab.engine.starting.calling_thread import running_loop_set_aside
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.engine.tracing.copies import is_sink, replay_for
 from streamweave_lab.errors import ConfigError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.code.definitions import fingerprint_of_function
+from streamweave_lab.graph.copying.first_values import throwaway_copy
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.on_columns import as_rows
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import nodes_before
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, VirtualClock
+from streamweave_lab.helpers.showing import byte_size
 from streamweave_lab.operators.contents.memory import memory_of
-from streamweave_lab.operators.values.copies import OverBudgetError
-from streamweave_lab.showing import byte_size
+from streamweave_lab.operators.deep_copies.copies import OverBudgetError
 from streamweave_lab.state.committing import Committing
 
 _BATCH_ITEMS = 256

@@ -23,8 +23,8 @@ from random import Random
 from types import FrameType
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.thread_stacks import stack_of, stacks_of_threads
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 THREAD_BLUR_SECONDS = 1e-4
 """By about this much a sample of the sampling thread may come late, while that thread waits for the GIL."""

@@ -20,7 +20,6 @@ from random import Random
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.own_thread import OwnThread
 from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.engine.core.failures.clean_ups import TASK_OF
@@ -36,9 +35,10 @@ from streamweave_lab.engine.profiling.sources import owner_rules_for
 from streamweave_lab.engine.profiling.stacks import Owners, Spot, SpotTime, has_gone_on
 from streamweave_lab.engine.profiling.tracer import Tracer, is_traced, trace_this_thread
 from streamweave_lab.engine.profiling.waits import Waits
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.platforms import refuse_in_browser
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.operators.map_process import call_each
-from streamweave_lab.platforms import refuse_in_browser
-from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution

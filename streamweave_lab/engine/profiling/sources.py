@@ -21,9 +21,9 @@ from typing import NamedTuple
 from streamweave_lab.engine.core.thread_stacks import stacks_of_threads
 from streamweave_lab.engine.profiling.stacks import LIBRARY, PACKAGE, SCHEDULER, USER, OwnerRules, Owners
 from streamweave_lab.graph.node import Node
-from streamweave_lab.installation import PACKAGE_FOLDER
-from streamweave_lab.platforms.hosts import cell_name
-from streamweave_lab.tracebacks.own_line import CodeOwner, owner_of
+from streamweave_lab.helpers.installation import PACKAGE_FOLDER
+from streamweave_lab.helpers.platforms.hosts import cell_name
+from streamweave_lab.helpers.tracebacks.own_line import CodeOwner, owner_of
 
 _GENERATED_FILES = ("<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
 """How the file names of generated code begin, as that of dataclasses. They would tell the user nothing."""

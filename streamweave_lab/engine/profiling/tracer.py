@@ -22,9 +22,9 @@ from statistics import fmean, median
 from types import CodeType, FrameType
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.thread_stacks import stack_of
 from streamweave_lab.engine.profiling.stacks import USER, Owners, Spot, SpotTime
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 _Step = tuple[int, int, bool]
 """A place in the code: the id of a code object, a line, and whether this is the entry of the function.

@@ -8,12 +8,12 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, Protocol
 
-from streamweave_lab.actor import acting, actor
-from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.asking import Asking
 from streamweave_lab.engine.verbs.decorators import awaiting
 from streamweave_lab.errors import ConfigError, IllegalMoveError
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.actor import acting, actor
+from streamweave_lab.helpers.durations import Duration, as_seconds
+from streamweave_lab.helpers.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.reports import Reloaded

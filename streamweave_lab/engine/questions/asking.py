@@ -11,7 +11,6 @@ from datetime import datetime
 from enum import Enum
 from typing import Any, Protocol, Self, TypeVar, cast
 
-from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.data.describe import DescribeQuestion
 from streamweave_lab.engine.questions.data.hot_keys import HotKeysQuestion
@@ -31,9 +30,10 @@ from streamweave_lab.engine.questions.routing import answer_of, insight_into
 from streamweave_lab.engine.questions.state import StateQuestion
 from streamweave_lab.engine.verbs.decorators import awaiting
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.durations import Duration, as_seconds
+from streamweave_lab.helpers.showing import did_you_mean, show, some_of
 from streamweave_lab.operators.contents.key_texts import key_text
 from streamweave_lab.operators.dead_letters.groups import Letters
-from streamweave_lab.showing import did_you_mean, show, some_of
 from streamweave_lab.status.data.description import Description
 from streamweave_lab.status.data.hot_keys import HotKeys
 from streamweave_lab.status.document import Status

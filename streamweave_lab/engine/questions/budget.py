@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from streamweave_lab.clock import Clock
+from streamweave_lab.helpers.clock import Clock
 
 
 class Budget:

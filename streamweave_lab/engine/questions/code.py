@@ -16,14 +16,14 @@ from typing import TYPE_CHECKING
 from streamweave_lab.engine.profiling.sources import source_of
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.settings import code_without_passwords, secret_lines_in, setting_text
-from streamweave_lab.engine.replacing.notebook_edits import code_in_use
+from streamweave_lab.engine.resuming.replacing.notebook_edits import code_in_use
 from streamweave_lab.graph.code.definitions import has_code, names_assigned_by
 from streamweave_lab.graph.code.find_source import Written, find_source, first_line_of, has_values
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.threads import outcome_of
-from streamweave_lab.tracebacks.own_line import CodeOwner, owner_of
+from streamweave_lab.helpers.threads import outcome_of
+from streamweave_lab.helpers.tracebacks.own_line import CodeOwner, owner_of
 
 if TYPE_CHECKING:
     from concurrent.futures import Future

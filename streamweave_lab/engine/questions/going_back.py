@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from streamweave_lab.engine.questions.base import Question
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import byte_size, printable
+from streamweave_lab.helpers.showing import byte_size, printable
 from streamweave_lab.state.before_edits import Edited
 
 if TYPE_CHECKING:

@@ -7,11 +7,11 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.questions.base import Question
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.status.incidents.memory import newest_first
 from streamweave_lab.status.incidents.texts import Incidents
-from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution

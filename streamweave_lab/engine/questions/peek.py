@@ -31,7 +31,7 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.row_change import RowChange
 from streamweave_lab.graph.items.redaction import redact_item, show_item
-from streamweave_lab.threads import outcome_of
+from streamweave_lab.helpers.threads import outcome_of
 
 if TYPE_CHECKING:
     from concurrent.futures import Future

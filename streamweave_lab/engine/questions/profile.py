@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.settings import code_without_passwords
-from streamweave_lab.showing import show_text
+from streamweave_lab.helpers.showing import show_text
 from streamweave_lab.status.profile import Profile, ProfileLine, joined_profile, profile_of
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from streamweave_lab.engine.questions.base import Question
-from streamweave_lab.threads import outcome_of
+from streamweave_lab.helpers.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution

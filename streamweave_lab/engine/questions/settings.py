@@ -37,12 +37,12 @@ from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.fields.settings import settings_of as declared_settings
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.graph.node import Node
-from streamweave_lab.masking.undeclared_secrets import TELLING_WORDS, holds_secret, may_be_secret
+from streamweave_lab.helpers.masking.undeclared_secrets import TELLING_WORDS, holds_secret, may_be_secret
+from streamweave_lab.helpers.showing import LONGEST, cut_to, show
+from streamweave_lab.helpers.threads import outcome_of
+from streamweave_lab.helpers.typehints import signature_of
 from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.operators.windows.folds.folds import Fold
-from streamweave_lab.showing import LONGEST, cut_to, show
-from streamweave_lab.threads import outcome_of
-from streamweave_lab.typehints import signature_of
 
 if TYPE_CHECKING:
     from concurrent.futures import Future

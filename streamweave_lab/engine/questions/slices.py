@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Generator
 from typing import TypeVar, cast
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 T = TypeVar("T")
 

@@ -21,8 +21,8 @@ from streamweave_lab.engine.questions.state_reader import (
 )
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.redaction import redact_error
+from streamweave_lab.helpers.showing import how_many, instant
 from streamweave_lab.operators.contents.key_texts import LONGEST_KEY
-from streamweave_lab.showing import how_many, instant
 from streamweave_lab.status.node_contents import NodeContents, bytes_text
 
 if TYPE_CHECKING:

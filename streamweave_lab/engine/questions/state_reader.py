@@ -16,19 +16,19 @@ from math import inf, isfinite
 from numbers import Number
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.runners.calls.runner import CallRunner
 from streamweave_lab.engine.core.snapshots.own_state import own_state_of
 from streamweave_lab.engine.core.watchers.state_size import state_bytes_of
 from streamweave_lab.engine.questions.settings import setting_text
-from streamweave_lab.masking.undeclared_secrets import may_be_secret
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.masking.undeclared_secrets import may_be_secret
+from streamweave_lab.helpers.showing import cut_to, how_many, instant, show_briefly
 from streamweave_lab.operators.combining.matching.keys import missing_key_on
 from streamweave_lab.operators.contents.facts import Due, Held, Items, Shown
 from streamweave_lab.operators.contents.key_texts import key_text, meanings_of
 from streamweave_lab.operators.contents.state_views import NamedView, WithStateViews, state_views_of
 from streamweave_lab.operators.contents.survey import Census, Found, look_up, search
-from streamweave_lab.operators.values.tabular import Tabular
-from streamweave_lab.showing import cut_to, how_many, instant, show_briefly
+from streamweave_lab.operators.contents.tabular import Tabular
 from streamweave_lab.status.node_contents import KeyContents, KeyValue, NodeContents
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners, outputs_by_port
 from streamweave_lab.graph.batch import Batch, plain_times
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.showing import did_you_mean
+from streamweave_lab.helpers.showing import did_you_mean
 
 
 @dataclass(frozen=True)

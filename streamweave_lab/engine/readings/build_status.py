@@ -30,11 +30,11 @@ from streamweave_lab.engine.readings.readiness import why_not_ready
 from streamweave_lab.engine.readings.summary import StatusSummary
 from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.engine.reconfigure.fitting import tunable_arguments
-from streamweave_lab.engine.replacing.notebook_edits import nodes_with_old_code
+from streamweave_lab.engine.resuming.replacing.notebook_edits import nodes_with_old_code
 from streamweave_lab.graph.facts import declared_traits
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import TimeOrigin
-from streamweave_lab.masking.hiding import hide_in_values
+from streamweave_lab.helpers.masking.hiding import hide_in_values
 from streamweave_lab.status.condition import readiness
 from streamweave_lab.status.diagnosis.bottleneck import bottleneck_fields
 from streamweave_lab.status.diagnosis.in_flight import work_ahead

@@ -15,7 +15,6 @@ from collections.abc import Iterable, Mapping
 from math import inf
 from typing import Any, NamedTuple
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.event_time.parted_times import goes_by_event_time
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
@@ -30,6 +29,7 @@ from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.engine.readings.read_in_flight import workloads
 from streamweave_lab.graph.walks import edges_with_times_of
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.status.diagnosis.bottleneck import Bottleneck, EdgeUse, NodeUse, find_bottleneck
 from streamweave_lab.status.diagnosis.in_flight import work_ahead
 from streamweave_lab.status.diagnosis.standstill import (

@@ -8,7 +8,7 @@ from __future__ import annotations
 from streamweave_lab.engine.events.event_log import warn_of
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.node import Node
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 _LARGEST_COUNT = 2**63 - 1
 """The largest number that JSON readers, databases and metrics accept."""

@@ -11,11 +11,11 @@ from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, VirtualClock
+from streamweave_lab.helpers.threads import in_thread
 from streamweave_lab.status.signals.figures import Limit, ProcessStatus, fullest
 from streamweave_lab.status.signals.process import this_process
 from streamweave_lab.status.signals.retained_logs import log_limits
-from streamweave_lab.threads import in_thread
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution

@@ -14,8 +14,8 @@ from weakref import WeakSet
 from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.events.event_log import is_process_observed, warn
-from streamweave_lab.platforms.hosts import in_kernel
-from streamweave_lab.showing import printable
+from streamweave_lab.helpers.platforms.hosts import in_kernel
+from streamweave_lab.helpers.showing import printable
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import Loss, advice_of, losses_of_node, summed, warns_of_data, with_advice
 

@@ -25,7 +25,7 @@ from streamweave_lab.engine.readings.read_in_flight import items_owed, seconds_e
 from streamweave_lab.engine.readings.read_splits import newest_of
 from streamweave_lab.engine.readings.summary import StatusSummary
 from streamweave_lab.engine.readings.unvalidated import document
-from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
+from streamweave_lab.engine.resuming.replacing.notebook_edits import edited_nodes
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.node import Sink, role_of
 from streamweave_lab.graph.quiet import quiet_limit

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from streamweave_lab.connector_base.server import Served
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
-from streamweave_lab.showing import show_text
+from streamweave_lab.helpers.showing import show_text
 from streamweave_lab.status.delivery import ONCE, deliveries
 from streamweave_lab.status.outside import Delivery, ServerStatus
 

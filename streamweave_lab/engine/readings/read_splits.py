@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.event_time.stamping import StampingRunner
 from streamweave_lab.engine.core.runners.split_source import SplitsRunner
-from streamweave_lab.showing import show_text
+from streamweave_lab.helpers.showing import show_text
 from streamweave_lab.status.document import SplitsStatus, SplitStatus
 from streamweave_lab.status.lag import limited
 from streamweave_lab.status.outside import SplitLag

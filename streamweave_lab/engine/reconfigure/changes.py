@@ -25,8 +25,6 @@ from contextvars import copy_context
 from dataclasses import replace
 from typing import Any, NamedTuple, Protocol
 
-from streamweave_lab.actor import actor
-from streamweave_lab.clock import Clock, VirtualClock
 from streamweave_lab.config.diff import Change, Plan, plan, plan_change
 from streamweave_lab.config.history import History, Outcome, Version, changed_secrets
 from streamweave_lab.config.messages import field_of
@@ -48,7 +46,9 @@ from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.timers import sleep_until
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.showing import show_error
+from streamweave_lab.helpers.actor import actor
+from streamweave_lab.helpers.clock import Clock, VirtualClock
+from streamweave_lab.helpers.showing import show_error
 from streamweave_lab.status.document import EventStatus
 
 _POLL_SECONDS = 0.25

@@ -28,7 +28,7 @@ from streamweave_lab.engine.reconfigure.fitting import misfits
 from streamweave_lab.engine.reconfigure.settings import conversion_problems
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.showing import printable, some_of
+from streamweave_lab.helpers.showing import printable, some_of
 from streamweave_lab.state.store import Checkpoint
 
 _MAX_NAMES = 8

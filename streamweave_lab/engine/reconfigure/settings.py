@@ -14,7 +14,7 @@ from streamweave_lab.config.messages import FieldProblem, nearest
 from streamweave_lab.config.model import Config
 from streamweave_lab.graph.fields.settings import problems_with, settings_of, values_in
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 
 def setting_problems(graph: Graph, config: Config) -> list[str]:

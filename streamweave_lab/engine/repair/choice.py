@@ -12,9 +12,9 @@ from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import condition_of
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.helpers.showing import did_you_mean, how_many, show, some_of
 from streamweave_lab.operators.dead_letters.groups import error_name
 from streamweave_lab.operators.dead_letters.node import TRAIT, DeadLetters
-from streamweave_lab.showing import did_you_mean, how_many, show, some_of
 from streamweave_lab.status.document import Status
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 
 RECOUNT = "to count them, go back to before they were refused, or start anew"
 INSIST = "late=True sends them anyway, as late items"

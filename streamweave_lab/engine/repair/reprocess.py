@@ -26,9 +26,9 @@ from streamweave_lab.engine.repair.ways import AFTER_THE_END, LetterWay, whole_g
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import facts_of
-from streamweave_lab.grouping import grouped
-from streamweave_lab.operators.values.copies import copy_state
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import show
+from streamweave_lab.operators.deep_copies.copies import copy_state
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution

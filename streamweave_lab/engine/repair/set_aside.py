@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar
 
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
-from streamweave_lab.showing import duration, how_many
+from streamweave_lab.helpers.showing import duration, how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution

@@ -11,7 +11,6 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol, Self, TypeVar, cast
 
-from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.behind_hangs import start_in_background
 from streamweave_lab.engine.repair.choice import Where, check_function, checked_choice
 from streamweave_lab.engine.repair.discard import Discard
@@ -21,6 +20,7 @@ from streamweave_lab.engine.repair.set_aside import SetAside, SetCallsAside
 from streamweave_lab.engine.repair.ways import AFTER_THE_END
 from streamweave_lab.engine.verbs.decorators import on_own_loop
 from streamweave_lab.errors import IllegalMoveError, StateError
+from streamweave_lab.helpers.durations import Duration, as_seconds
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import BaseRun

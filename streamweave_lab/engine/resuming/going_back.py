@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from streamweave_lab.connector_base.destination_sink import DestinationSink, destination_sinks
-from streamweave_lab.engine.resuming.asking import NOT_ASKED, Answers, with_answer
+from streamweave_lab.engine.resuming.trials.asking import NOT_ASKED, Answers, with_answer
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.changes.edges import changes_into
 from streamweave_lab.graph.facts import facts_of

@@ -13,8 +13,8 @@ from dataclasses import replace
 from streamweave_lab.connector_base.destination_sink import destination_sinks
 from streamweave_lab.connector_base.driver.handover import with_new_writer
 from streamweave_lab.engine.execution_parts import Resume
-from streamweave_lab.engine.resuming.asking import NOT_ASKED, Answers
 from streamweave_lab.engine.resuming.going_back import effects_on_sources_and_sinks, sources_without_replay
+from streamweave_lab.engine.resuming.trials.asking import NOT_ASKED, Answers
 from streamweave_lab.graph.graph import Graph
 
 

@@ -24,23 +24,27 @@ from streamweave_lab.engine.checkpoints.edit_keeper import kept_bytes
 from streamweave_lab.engine.checkpoints.scheduler import CHECKPOINT_SECONDS
 from streamweave_lab.engine.checkpoints.writer import StoreWriter
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.snapshots.made_with import check_made_with
+from streamweave_lab.engine.core.snapshots.marks.made_with import check_made_with
 from streamweave_lab.engine.core.snapshots.unread import results_in
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.execution_parts import Resume
-from streamweave_lab.engine.resuming.asking import ask_rollback_in_place
-from streamweave_lab.engine.resuming.changed_config import config_differs
-from streamweave_lab.engine.resuming.changed_nodes import bequeathed, compare_nodes, describe_node_changes
+from streamweave_lab.engine.resuming.edits.changed_config import config_differs
+from streamweave_lab.engine.resuming.edits.changed_nodes import bequeathed, compare_nodes, describe_node_changes
+from streamweave_lab.engine.resuming.edits.other_kinds import (
+    describe_kind_changes,
+    dropped_states,
+    without_foreign_states,
+)
+from streamweave_lab.engine.resuming.edits.waiting_items import correction_before_failure, with_waiting_moved
 from streamweave_lab.engine.resuming.going_back import check_not_given_up, plan_way_back, restored_savepoint_name
-from streamweave_lab.engine.resuming.other_kinds import describe_kind_changes, dropped_states, without_foreign_states
 from streamweave_lab.engine.resuming.stored_state import WholeState, decoded_snapshot
-from streamweave_lab.engine.resuming.waiting_items import correction_before_failure, with_waiting_moved
+from streamweave_lab.engine.resuming.trials.asking import ask_rollback_in_place
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.cut_short import cut_short_by_drain
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
-from streamweave_lab.showing import how_many, show
+from streamweave_lab.helpers.showing import how_many, show
 from streamweave_lab.state.savepoints import check_stored_name
 from streamweave_lab.state.store import Checkpoint, Store
 

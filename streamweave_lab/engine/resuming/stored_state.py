@@ -11,12 +11,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.event_time.downtime import with_active_until_mark
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.snapshots.aggregates import with_todays_aggregates
+from streamweave_lab.engine.core.snapshots.marks.aggregates import with_todays_aggregates
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.node import Node
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.store import Checkpoint, EncodedState, Reason
 
 _HEAD_ENTRY = "shards"

@@ -25,8 +25,8 @@ from streamweave_lab.connector_base.driver.after_commit import AfterCommit
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.senders import with_senders
-from streamweave_lab.engine.resuming.asking import FORGOTTEN, why_not_again, with_answer
-from streamweave_lab.engine.resuming.edited_sinks import former_place
+from streamweave_lab.engine.resuming.edits.edited_sinks import former_place
+from streamweave_lab.engine.resuming.trials.asking import FORGOTTEN, why_not_again, with_answer
 from streamweave_lab.graph.source import ACKNOWLEDGED
 
 if TYPE_CHECKING:

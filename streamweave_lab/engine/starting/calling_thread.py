@@ -24,7 +24,7 @@ from streamweave_lab.engine.starting.real_waits import module_of
 from streamweave_lab.engine.starting.virtual_time import LONGEST_SLEEP, VirtualLoop
 from streamweave_lab.engine.timers import clock_of
 from streamweave_lab.graph.node import Node
-from streamweave_lab.platforms.loops import new_loop
+from streamweave_lab.helpers.platforms.loops import new_loop
 
 T = TypeVar("T")
 

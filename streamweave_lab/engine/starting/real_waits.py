@@ -18,7 +18,7 @@ from weakref import WeakSet
 
 from streamweave_lab.engine.core.failures import contained_exits
 from streamweave_lab.engine.profiling.sources import is_library
-from streamweave_lab.installation import PACKAGE
+from streamweave_lab.helpers.installation import PACKAGE
 
 _OUR_MODULES_PREFIX = f"{PACKAGE}."
 _TASK_AND_TIMER_MODULES = ("asyncio.tasks", "asyncio.taskgroups")

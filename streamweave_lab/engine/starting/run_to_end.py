@@ -12,7 +12,6 @@ import re
 from functools import partial
 from math import inf
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.checkpoints.commit_calls import needs_commits
 from streamweave_lab.engine.lifecycle import State
@@ -25,6 +24,7 @@ from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.gc_pacing import collect_as_before, collect_less_often
 from streamweave_lab.graph.source import AsyncSource
+from streamweave_lab.helpers.clock import VirtualClock
 
 _FIXED_BATCH = 256
 """Items in a batch of a deterministic run. Other runs adapt the size to the speed of their nodes."""

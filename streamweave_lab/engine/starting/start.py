@@ -27,8 +27,6 @@ from functools import partial
 from math import inf
 from weakref import ref
 
-from streamweave_lab.actor import clear_actor
-from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.checkpoints.commit_calls import STORE
@@ -49,21 +47,23 @@ from streamweave_lab.engine.loop_monitor import monitor_of
 from streamweave_lab.engine.queue import QueueRunner, join_queues
 from streamweave_lab.engine.readings.build_status import build_status
 from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
-from streamweave_lab.engine.replacing.early_results import EarlyResults
-from streamweave_lab.engine.replacing.replace_run import Replacing
-from streamweave_lab.engine.resuming.describe_changes import warn_under_the_cell
+from streamweave_lab.engine.resuming.edits.describe_changes import warn_under_the_cell
+from streamweave_lab.engine.resuming.replacing.early_results import EarlyResults
+from streamweave_lab.engine.resuming.replacing.replace_run import Replacing
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
 from streamweave_lab.engine.starting.calling_thread import interruptible
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.engine.timers import clock_of
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.platforms.hosts import in_kernel
-from streamweave_lab.platforms.marimo import in_this_session
+from streamweave_lab.helpers.actor import clear_actor
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, Clock
+from streamweave_lab.helpers.platforms.hosts import in_kernel
+from streamweave_lab.helpers.platforms.marimo import in_this_session
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.state.outages import impatiently, is_locked_or_away, without_waiting
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.threads import outcome_of
-from streamweave_lab.views.display import hook_this_kernel
+from streamweave_lab.to_jupyter.display import hook_this_kernel
 
 FindResume = Callable[[], Resume | None]
 """Returns the saved state that a run resumes from, or None if it begins anew. It may read a store."""
@@ -241,14 +241,14 @@ class StartOptions:
 
 
 def _keep_work(execution: Execution, end: Callable[[Kept], None]) -> None:
-    from streamweave_lab.engine.replacing.after_failure import keep_work  # most runs never fail
-    from streamweave_lab.engine.replacing.paid_calls import after_calls_under_way
+    from streamweave_lab.engine.resuming.replacing.after_failure import keep_work  # most runs never fail
+    from streamweave_lab.engine.resuming.replacing.paid_calls import after_calls_under_way
 
     after_calls_under_way(execution, partial(keep_work, execution, end))
 
 
 def _leave_unsaved_results(execution: Execution) -> None:
-    from streamweave_lab.engine.replacing.paid_calls import leave_unsaved_results  # most runs make no calls
+    from streamweave_lab.engine.resuming.replacing.paid_calls import leave_unsaved_results  # most runs make no calls
 
     leave_unsaved_results(execution)
 
@@ -272,7 +272,7 @@ def _is_alive(weak_run: ref[LocalRun]) -> bool:
 def _choose_replacing(options: StartOptions) -> Replacing:
     """Return a HandOver if the state comes from the earlier run in memory, and else a plain Replacing."""
     if options.checkpointing.hands_over:
-        from streamweave_lab.engine.replacing.hand_over import HandOver
+        from streamweave_lab.engine.resuming.replacing.hand_over import HandOver
 
         return HandOver(options.graph, options.config, options.checkpointing, options.replace)
     return Replacing(options.graph, options.config, options.checkpointing, options.replace)

@@ -14,10 +14,10 @@ from itertools import count
 from math import inf
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.engine.starting.real_waits import RealWaits
-from streamweave_lab.platforms import refuse_in_browser
-from streamweave_lab.platforms.loops import Selector, SelectorLoop
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, VirtualClock
+from streamweave_lab.helpers.platforms import refuse_in_browser
+from streamweave_lab.helpers.platforms.loops import Selector, SelectorLoop
 
 LONGEST_SLEEP = 0.2
 """Seconds. A sleeping loop misses Ctrl-C on Windows, and on any system if it came just before the sleep."""

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.engine.tracing.lateness import too_late_for
 from streamweave_lab.engine.tracing.steps import Move, TraceRecording, TraceStep, without_repeated_dates
-from streamweave_lab.grouping import grouped
-from streamweave_lab.showing import how_many, instant
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import how_many, instant
 
 _SHOWN = 10
 """The most items that a text lists."""

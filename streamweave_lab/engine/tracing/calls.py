@@ -16,7 +16,6 @@ from itertools import count, islice
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
 from streamweave_lab.engine.core.runners.calls.runner import _LONG_WAIT_SECONDS
@@ -25,9 +24,10 @@ from streamweave_lab.engine.timers import sleep_until
 from streamweave_lab.engine.tracing.runners import RecordedRunner
 from streamweave_lab.errors import CallTimeoutError, user_failure
 from streamweave_lab.graph.batch import Barrier, Batch
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import duration, printable_line
 from streamweave_lab.operators.calls.pacing import Costs, pacing_of
-from streamweave_lab.operators.values.originals import Original
-from streamweave_lab.showing import duration, printable_line
+from streamweave_lab.operators.deep_copies.originals import Original
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.tracing.running import TracedCore

@@ -7,16 +7,16 @@ from datetime import date
 from functools import lru_cache
 from typing import Any
 
-from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
-from streamweave_lab.engine.resuming.shadow import sink_stand_in
+from streamweave_lab.engine.resuming.trials.shadow import sink_stand_in
+from streamweave_lab.graph.copying.first_values import throwaway_copy
+from streamweave_lab.graph.copying.value_shapes import SCALARS
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import Out
 from streamweave_lab.graph.source import Source, ahead_of, written_options
+from streamweave_lab.operators.deep_copies.copies import PIECE, copy_data
 from streamweave_lab.operators.replay.replay import Replay
-from streamweave_lab.operators.values.copies import PIECE, copy_data
-from streamweave_lab.operators.values.value_shapes import SCALARS
 
 
 def is_sink(node: Node) -> bool:

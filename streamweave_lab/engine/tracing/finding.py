@@ -20,9 +20,9 @@ from streamweave_lab.graph.changes.row_change import RowChange
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.graph.values.time_parser import from_iso
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.operators.contents.dataframes import columns_of_items
 from streamweave_lab.operators.replay.tables import table_in
-from streamweave_lab.operators.values.dataframes import columns_of_items
 
 
 @dataclass(eq=False, repr=False)

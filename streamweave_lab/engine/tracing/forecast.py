@@ -15,7 +15,7 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import nodes_before
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.tracing.running import TracedCore

@@ -10,9 +10,9 @@ from typing import Literal
 from streamweave_lab.engine.tracing.lineage import Lineage, Made
 from streamweave_lab.engine.tracing.steps import Move, TraceRecording, TraceStep, WindowSpan, without_repeated_dates
 from streamweave_lab.graph.facts import facts_of
-from streamweave_lab.operators.values.exact_time import plus
+from streamweave_lab.helpers.showing import instant
+from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.windows.sizes import Session, Sliding, Tumbling
-from streamweave_lab.showing import instant
 
 
 def record_late(lineage: Lineage, kind: Literal["late", "partly late"], made: Made, time: float) -> None:

@@ -34,8 +34,8 @@ from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import Source
+from streamweave_lab.operators.exact_time import last_instant, plus
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.values.exact_time import last_instant, plus
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session
 
 _KEYED_HOOKS = {"on_item", "on_timer", "on_timeout", "on_key_expired", *HOOKS_WITHOUT_ITEMS}

@@ -11,7 +11,7 @@ from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import AsyncSource, Source
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 MOST_ITEMS = 10_000
 

@@ -25,9 +25,9 @@ from streamweave_lab.engine.tracing.steps import Move, TraceStep
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import END, Wait
-from streamweave_lab.operators.values.originals import copy_for_trial
+from streamweave_lab.helpers.showing import printable_line
+from streamweave_lab.operators.deep_copies.originals import copy_for_trial
 from streamweave_lab.operators.windows.late_rule import late_rule_of
-from streamweave_lab.showing import printable_line
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.tracing.running import TracedCore

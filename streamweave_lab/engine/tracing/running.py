@@ -9,7 +9,6 @@ from functools import cache, partial
 from math import inf
 from typing import Any, cast, get_args
 
-from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.core.channel import Channel
@@ -39,9 +38,10 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, VirtualClock
+from streamweave_lab.helpers.showing import how_many, printable_line
+from streamweave_lab.helpers.tracebacks.masked_cause import masked_cause
 from streamweave_lab.operators.sinks import Count
-from streamweave_lab.showing import how_many, printable_line
-from streamweave_lab.tracebacks.masked_cause import masked_cause
 
 _MOST_JUMPS = 100_000
 """A graph whose timers go off so often without a new step, and not for a source that waits, is taken to be stuck."""

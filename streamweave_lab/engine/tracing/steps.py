@@ -13,8 +13,8 @@ from typing import Any, Literal, NamedTuple
 
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.tracing.copies import copy_of_item
+from streamweave_lab.helpers.showing import instant, printable_line
 from streamweave_lab.operators.windows.late_rule import LateRule
-from streamweave_lab.showing import instant, printable_line
 from streamweave_lab.status.lateness.answer import duration_text, number_text
 
 MOST_STEPS = 300_000

@@ -11,18 +11,18 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, SourceItem, origin_of, source_items_of, way_of
 from streamweave_lab.engine.tracing.finding import Finder
 from streamweave_lab.engine.tracing.steps import TraceRecording, TraceStep
-from streamweave_lab.extras import if_installed, needing
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.grouping import grouped
-from streamweave_lab.masking.hiding import MASK
-from streamweave_lab.showing import DATES_BEGIN, how_many, some_of
-from streamweave_lab.views.display import picture_of
+from streamweave_lab.helpers.extras import if_installed, needing
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.masking.hiding import MASK
+from streamweave_lab.helpers.showing import DATES_BEGIN, how_many, some_of
+from streamweave_lab.to_jupyter.display import picture_of
 
 if TYPE_CHECKING:
     from os import PathLike
     from pathlib import Path
 
-    from streamweave_lab.views.types import TracePicture
+    from streamweave_lab.to_jupyter.types import TracePicture
 
 _NOT_GIVEN: Any = object()
 

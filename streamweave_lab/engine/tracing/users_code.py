@@ -14,17 +14,17 @@ from typing import Any
 
 from streamweave_lab import operators as op
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.core.snapshots.ownership import users_attributes
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.code.name_uses import NameUses
 from streamweave_lab.graph.code.origins import origin_of
+from streamweave_lab.graph.copying.containers import CONTAINER_TYPES, IMMUTABLE_TYPES
+from streamweave_lab.graph.copying.imprints import Imprint
+from streamweave_lab.graph.copying.ownership import users_attributes
 from streamweave_lab.graph.facts import declared_facts
-from streamweave_lab.graph.items.copying import CONTAINER_TYPES, IMMUTABLE_TYPES
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import as_defined, is_users_name, users_hook
 from streamweave_lab.graph.port import In, Out
-from streamweave_lab.operators.values.imprints import Imprint
 
 _HOOKS_WITHOUT_ITEM = ("advanced", "woken", "finished", "ended")
 _NOT_OURS = ("user", "installed")

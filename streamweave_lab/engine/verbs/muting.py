@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from streamweave_lab.actor import actor
-from streamweave_lab.durations import Duration, as_seconds
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.actor import actor
+from streamweave_lab.helpers.durations import Duration, as_seconds
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.status.incidents.incident import IncidentStatus
 
 LONGEST_MUTE_SECONDS = 366 * 86_400

@@ -15,7 +15,7 @@ from streamweave_lab.graph.facts import HOOKS_WITHOUT_ITEMS, overridden_hooks
 from streamweave_lab.graph.fields.settings import settings_of
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import ClosedPath, Edge
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 _DRAWN = "_node_as_drawn"
 """The attribute in which a copy for changes has its original."""

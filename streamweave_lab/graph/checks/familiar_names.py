@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from inspect import CO_VARKEYWORDS
 from typing import Any
 
-from streamweave_lab.showing import did_you_mean
+from streamweave_lab.helpers.showing import did_you_mean
 
 IF_ELSE = 'sw.when(sw.col("qty") > 5).then("big").otherwise("small")'
 _OURS = (

@@ -18,7 +18,7 @@ from streamweave_lab.graph.later_names import FORMER_HOOKS
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.source import AsyncSource, Source
-from streamweave_lab.typehints import signature_of
+from streamweave_lab.helpers.typehints import signature_of
 
 _HOOKS = (
     "opened",

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError
-from streamweave_lab.showing import did_you_mean, show
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
+from streamweave_lab.helpers.showing import did_you_mean, show
 
 
 def as_max_ages(graph: str, nodes: Collection[str], given: Mapping[str, Duration]) -> dict[str, float]:

@@ -21,7 +21,7 @@ from types import GenericAlias
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar, get_args, get_origin
 
 from streamweave_lab.graph.fields.picking import is_named
-from streamweave_lab.typehints import annotations_of, evaluated, signature_of
+from streamweave_lab.helpers.typehints import annotations_of, evaluated, signature_of
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node

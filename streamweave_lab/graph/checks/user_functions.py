@@ -14,7 +14,7 @@ from typing import Any, Literal
 from streamweave_lab.errors import GraphError, NotAwaitedError
 from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.fields.no_values import refuse_aggregate
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 Kind = Literal["coroutine", "async generator", "generator"]
 """The kinds of object that a function may return in the place of a plain value."""

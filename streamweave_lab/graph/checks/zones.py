@@ -7,8 +7,8 @@ from datetime import UTC, timedelta, timezone, tzinfo
 from difflib import get_close_matches
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
-from streamweave_lab.installation import install_command
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.installation import install_command
+from streamweave_lab.helpers.showing import show
 
 _OFFSET = re.compile(r"([+-])([01][0-9]|2[0-3])(?::?([0-5][0-9]))?")
 """An offset as in ISO 8601. "UTC+1" is refused, because POSIX and PostgreSQL mean the opposite direction by it."""

@@ -4,5 +4,5 @@ The main use is to tell whether code is still the same: after a notebook cell ha
 a checkpoint. Read `definitions.py` first.
 
 Do not use bytecode to decide a value or to suppress a warning, because the spelling of code must not matter. To learn
-what code changes, observe the values: see `operators/values/imprints.py`.
+what code changes, observe the values: see `graph/copying/imprints.py`.
 """

@@ -27,7 +27,7 @@ from streamweave_lab.graph.code.definitions import Definitions, has_code
 from streamweave_lab.graph.code.instructions import instructions_of, with_inner
 from streamweave_lab.graph.code.read_definition import Definition, GlobalLookup
 from streamweave_lab.graph.node import Node
-from streamweave_lab.platforms.hosts import running_shell
+from streamweave_lab.helpers.platforms.hosts import running_shell
 
 STILL_OLD = "this run still uses the old code"
 

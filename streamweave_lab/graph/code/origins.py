@@ -10,7 +10,7 @@ from functools import cache, lru_cache
 from pathlib import Path
 from typing import Literal
 
-from streamweave_lab.installation import PACKAGE
+from streamweave_lab.helpers.installation import PACKAGE
 
 Origin = Literal["user", "installed", "python", "package"]
 """The user's own files and cells, an installed library, Python's own library, or this package."""

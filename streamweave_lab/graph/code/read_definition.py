@@ -30,7 +30,7 @@ from streamweave_lab.graph.code.values import digest
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.node import Node
-from streamweave_lab.typehints import annotations_of
+from streamweave_lab.helpers.typehints import annotations_of
 
 _METHOD_TYPES = (FunctionType, staticmethod, classmethod, property, cached_property, partialmethod)
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.graph.drawing import svg
 from streamweave_lab.graph.drawing.shape import shape_of
-from streamweave_lab.platforms.hosts import for_host
+from streamweave_lab.helpers.platforms.hosts import for_host
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
 from streamweave_lab.graph.node import Node
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph

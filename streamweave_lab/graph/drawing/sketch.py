@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from streamweave_lab.graph.drawing.shape import GraphShape, NodeShape, split_port
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 SIDE_PORTS = ("error", "late")
 _FEW_NODES = 8

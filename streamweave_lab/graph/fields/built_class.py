@@ -25,7 +25,7 @@ from pydantic_core import PydanticKnownError
 
 from streamweave_lab.config.model import Config, live
 from streamweave_lab.graph.fields.declarations import LISTS, Declaration
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 _PREFIX = "Settings_"
 _MAX_BYTES = 2**26

@@ -16,7 +16,7 @@ from streamweave_lab.graph.fields.uses import CellOrigin, Use
 from streamweave_lab.graph.operations.operand_uses import constants_in, uses_of_inputs
 from streamweave_lab.graph.operations.table import Trait
 from streamweave_lab.graph.values.node_warnings import warn_once
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 Meaning = Callable[[Any], Any]
 """Turns a text or None, as the row has it, into the value for an expression."""

@@ -17,7 +17,7 @@ from typing import Any, cast
 from streamweave_lab.config.model import Config
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.values.missing import is_missing
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 Number = int | float | Decimal
 

@@ -33,7 +33,7 @@ from streamweave_lab.graph.operations.table import OPERATIONS, ColOperation
 from streamweave_lab.graph.values.casting import TYPES
 from streamweave_lab.graph.values.comparing import member_of
 from streamweave_lab.graph.values.missing import is_missing
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.declarations import Declaration

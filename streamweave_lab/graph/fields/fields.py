@@ -25,7 +25,7 @@ from streamweave_lab.graph.changes.row_change import RowChange
 from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.graph.values.node_warnings import current_node_warnings, warn_once
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 _NEVER_MISSING = frozenset((str, int, bool, date, bytes, type(None)))
 _MAX_NAMES_SEARCHED = 1000

@@ -17,7 +17,7 @@ from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.operations.operand_uses import constants_in, uses_of_inputs
 from streamweave_lab.graph.operations.table import Trait
 from streamweave_lab.graph.values.node_warnings import warn_once
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from types import FunctionType
 from typing import TYPE_CHECKING, NoReturn
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 AGGREGATE_MAKERS: set[Callable[..., object]] = set()
 """The functions that make aggregates, such as `sw.mean`. The module of each adds it."""

@@ -35,7 +35,7 @@ from streamweave_lab.graph.values.dates import on_clock_of
 from streamweave_lab.graph.values.equality import disambiguate_time, float32_of
 from streamweave_lab.graph.values.kinds import GIVE_TYPES, decimal_as_written, is_numeral, time_in
 from streamweave_lab.graph.values.node_warnings import warn_once
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.expressions import Expression

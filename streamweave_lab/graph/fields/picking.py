@@ -15,7 +15,7 @@ from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.fields.expressions import Expression, col
 from streamweave_lab.graph.fields.no_values import refuse_aggregate
 from streamweave_lab.graph.fields.on_rows import is_meant_as_text
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 Names = str | Sequence[str]
 """The name of a field, or a list of names for a tuple of their values."""

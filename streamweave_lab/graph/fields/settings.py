@@ -26,7 +26,7 @@ from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.operations.methods import argument_problem
 from streamweave_lab.graph.values.node_warnings import current_node_warnings
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 Values = Mapping[str, Any]
 """The values of settings, by dotted name."""

@@ -16,7 +16,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.operations.clocks import UNKNOWN, TimeFacts
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import TimeOrigin
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 Clocks = dict[str, TimeFacts]
 """By the name of a field."""

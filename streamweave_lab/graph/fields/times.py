@@ -20,7 +20,6 @@ from datetime import date, datetime, time, timedelta, tzinfo
 from math import isfinite
 from typing import Any, NamedTuple
 
-from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import function_name, kind_of
 from streamweave_lab.graph.fields.expressions import Expression
@@ -28,7 +27,8 @@ from streamweave_lab.graph.fields.on_rows import function_of
 from streamweave_lab.graph.fields.picking import Names, expression_of, picker
 from streamweave_lab.graph.items.event_time import seconds_since, time_of_text, to_seconds
 from streamweave_lab.graph.values.time_parser import from_iso, parse_clock
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.clock import NAIVE_EPOCH, UTC_EPOCH
+from streamweave_lab.helpers.showing import show
 
 Zone = str | tzinfo
 """The name of a time zone, such as "Europe/Berlin"; an offset, such as "+01:00"; or a ZoneInfo."""

@@ -41,7 +41,7 @@ from streamweave_lab.graph.operations.table import Trait
 from streamweave_lab.graph.port import Edge, In, Out
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 _MAX_SEARCHED = 1000
 """How many entries of a container are examined at most. A larger one holds data."""

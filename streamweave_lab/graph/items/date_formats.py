@@ -14,7 +14,7 @@ from contextlib import suppress
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.number_dates import EXCEL
 from streamweave_lab.graph.values.time_parser import parse_time, plain_formats
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 NO_YEAR = (
     "has no year, so all times would be in 1900; add %Y, and the year to the value, as in "

@@ -14,12 +14,12 @@ from numbers import Real
 from operator import sub
 from typing import Any, SupportsFloat
 
-from streamweave_lab.clock import SYSTEM_CLOCK, UTC_EPOCH
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.date_formats import format_advice
 from streamweave_lab.graph.items.number_dates import digits_format
 from streamweave_lab.graph.values.time_parser import ZoneNameError, parse_time
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, UTC_EPOCH
+from streamweave_lab.helpers.showing import show
 
 UNITS = {"milliseconds": 1_000, "microseconds": 1_000_000, "nanoseconds": 1_000_000_000}
 """The units that are mistaken for seconds, and how many of each make a second."""

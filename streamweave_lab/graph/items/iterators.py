@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import TypeVar
 
-from streamweave_lab.showing import WithRemedy
+from streamweave_lab.helpers.showing import WithRemedy
 
 T = TypeVar("T")
 

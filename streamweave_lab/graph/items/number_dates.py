@@ -9,9 +9,9 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.graph.values.node_warnings import quoted
 from streamweave_lab.graph.values.time_parser import parse_time
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 EXCEL = "excel"
 """The `date_format` of Excel's serial dates, which count days since 1899-12-30."""

@@ -29,8 +29,15 @@ from streamweave_lab.errors import (
     WorkerLostError,
     user_failure,
 )
-from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.showing import WithRemedy, error_chain, show_briefly, show_error, show_frames, show_traceback
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.showing import (
+    WithRemedy,
+    error_chain,
+    show_briefly,
+    show_error,
+    show_frames,
+    show_traceback,
+)
 
 Redact = Callable[[str, Any], Any]
 """A function `redact(port, item)`, such as `redact("parse.out", row)`, that returns what may be shown of the item."""

@@ -7,7 +7,7 @@ from typing import Any
 
 from streamweave_lab.graph.checks.familiar_names import IF_ELSE, hint_for
 from streamweave_lab.graph.operations.table import OPERATIONS
-from streamweave_lab.showing import did_you_mean
+from streamweave_lab.helpers.showing import did_you_mean
 
 _OF_VALUES = (
     ("isin", ".is_in(…)"),

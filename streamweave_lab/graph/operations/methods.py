@@ -19,7 +19,7 @@ from streamweave_lab.graph.operations.clocks import zone_of_step
 from streamweave_lab.graph.values.dates import on_clock_of, stepped_in
 from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.node_warnings import current_node_warnings, warn_once
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.expressions import Expression

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.graph.operations.choices import branches_of
 from streamweave_lab.graph.operations.methods import parameters_of
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.fields.expressions import Expression

@@ -19,7 +19,7 @@ from streamweave_lab.graph.parts.membership import Membership, membership_in, ou
 from streamweave_lab.graph.parts.ports import GATHERED, PartIn, PartOut, ends_by_name
 from streamweave_lab.graph.port import ClosedPath, Edge, I_contra, In, Inlet, O_co, Outlet, PathSide, Port
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
-from streamweave_lab.showing import did_you_mean
+from streamweave_lab.helpers.showing import did_you_mean
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.drawing.mermaid.export import Style
@@ -107,7 +107,7 @@ class Part(Inlet[I_contra], Outlet[O_co]):
         Raises: GraphError for a node that needs a replacement: a connector that writes, a source that reads a live
         stream, a pipe or an iterator, and a node with a value that cannot be copied, such as a generator.
         """
-        from streamweave_lab.launch.node_copies import copy_nodes
+        from streamweave_lab.graph.copying.node_copies import copy_nodes
 
         _check_name(name)
         owner = f"part {self.name!r}"

@@ -10,10 +10,10 @@ from functools import lru_cache
 from numbers import Integral
 from typing import Any, NamedTuple
 
-from streamweave_lab.clock import NAIVE_EPOCH
-from streamweave_lab.durations import parse_duration
 from streamweave_lab.graph.values.equality import IN_ZONE
 from streamweave_lab.graph.values.time_parser import parse_time
+from streamweave_lab.helpers.clock import NAIVE_EPOCH
+from streamweave_lab.helpers.durations import parse_duration
 
 PARTS: dict[str, Callable[[date], int]] = {
     "year": lambda value: value.year,

@@ -14,7 +14,7 @@ from math import isfinite
 from typing import Any, TypeVar
 
 from streamweave_lab.errors import StreamweaveError
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 V = TypeVar("V")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from math import sqrt
 
-from streamweave_lab.showing import how_many, show
+from streamweave_lab.helpers.showing import how_many, show
 
 _FEWEST_BROKEN = 3
 _DEVIATIONS = 3

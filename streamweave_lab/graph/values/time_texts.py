@@ -9,13 +9,13 @@ from datetime import date, datetime
 from functools import lru_cache, partial
 from typing import Any
 
-from streamweave_lab.clock import NAIVE_EPOCH
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.date_formats import check_date_format
 from streamweave_lab.graph.values.dates import as_datetime, convert_time_zone, day_of, replace_time_zone
 from streamweave_lab.graph.values.texts import as_text
 from streamweave_lab.graph.values.time_parser import DIRECTIVE, ZoneNameError, parse_time, spelt_out
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.clock import NAIVE_EPOCH
+from streamweave_lab.helpers.showing import show
 
 
 def as_text_or_time(value: Any) -> str | date:

@@ -13,8 +13,8 @@ import threading
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
-from streamweave_lab.platforms.hosts import in_kernel
-from streamweave_lab.views.display import hook_this_kernel
+from streamweave_lab.helpers.platforms.hosts import in_kernel
+from streamweave_lab.to_jupyter.display import hook_this_kernel
 
 if TYPE_CHECKING:
     from collections.abc import Collection

@@ -26,7 +26,7 @@ from pydantic_core import to_json
 from streamweave_lab.config.text import UnreadableFileError, clean_environ, read_secret, reason_of, strip_secret
 from streamweave_lab.connector_base.http_rules import retry_after
 from streamweave_lab.errors import NotAllowedError, RemoteError, UnreachableError
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 # `from streamweave_lab import *` imports this module, and must work without httpx. Its use raises MissingExtraError.
 try:

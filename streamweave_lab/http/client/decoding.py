@@ -19,8 +19,8 @@ from streamweave_lab.engine.questions.base import adapter
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped, drain_report, suspend_report
 from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, StateError, UnreachableError
+from streamweave_lab.helpers.installation import VERSION
 from streamweave_lab.http.client.client import RefusedRequest
-from streamweave_lab.installation import VERSION
 from streamweave_lab.recording.past import PastRuns
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import dropped_at_end

@@ -11,8 +11,8 @@ import asyncio
 from contextlib import suppress
 from typing import Any
 
-from streamweave_lab.actor import SIGNAL_BY_ACTOR
 from streamweave_lab.errors import RemoteError
+from streamweave_lab.helpers.actor import SIGNAL_BY_ACTOR
 from streamweave_lab.http.client import decoding
 from streamweave_lab.http.client.client import (
     ANSWER_SECONDS,

@@ -13,13 +13,13 @@ import asyncio
 from collections.abc import Callable
 from random import SystemRandom
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.events.event_log import Observing
 from streamweave_lab.errors import RemoteError, UnreachableError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.http.client.client import BusyError, RefusedRequest, StandbyError
 from streamweave_lab.http.client.leader import RunClient
-from streamweave_lab.showing import how_many
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ENDED

@@ -17,9 +17,9 @@ from urllib.parse import urlencode
 from streamweave_lab.engine.questions.base import Question, adapter
 from streamweave_lab.engine.questions.routing import on_loop
 from streamweave_lab.errors import RemoteError
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.http.client.client import ANSWER_SECONDS, HttpClient, RefusedRequest
 from streamweave_lab.status.document import Status
-from streamweave_lab.threads import outcome_of
 
 T = TypeVar("T")
 

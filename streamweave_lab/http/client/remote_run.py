@@ -22,15 +22,12 @@ from math import isfinite
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 from urllib.parse import urlencode
 
-from streamweave_lab.actor import actor
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.form import Form
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.strict import Strict
 from streamweave_lab.config.tuning import arguments_by_node, checked_value
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun, take_verify
 from streamweave_lab.engine.breakpoints.comparison import When, as_data
 from streamweave_lab.engine.previewing.answer import Preview
@@ -47,6 +44,10 @@ from streamweave_lab.engine.verbs.table import Verb, row_of
 from streamweave_lab.errors import RemoteError, UnreachableError
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.helpers.actor import actor
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.http.client import client, decoding
 from streamweave_lab.http.client.attached import background_loop, register
 from streamweave_lab.http.client.client import LostError, RefusedRequest
@@ -58,11 +59,10 @@ from streamweave_lab.http.client.verb_caller import VerbCaller
 from streamweave_lab.recording.archive import Archive
 from streamweave_lab.recording.past import PastRun, PastRuns
 from streamweave_lab.recording.timeline import Timeline
-from streamweave_lab.showing import show
 from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.incidents.incident import IncidentStatus
-from streamweave_lab.views.display import run_bundle
+from streamweave_lab.to_jupyter.display import run_bundle
 
 T = TypeVar("T")
 

@@ -18,14 +18,14 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 from weakref import ref
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
 from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import instant
 from streamweave_lab.http.client.client import BusyError, HttpClient, RefusedRequest
 from streamweave_lab.http.client.polling import SILENT_SECONDS, StatusPoller
-from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, NodeOrigin, Tabular
-from streamweave_lab.showing import instant
+from streamweave_lab.operators.contents.tabular import ATTACH_AGAIN, NodeOrigin, Tabular
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 
 LOOP_SECONDS = 0.5
@@ -108,7 +108,7 @@ class RemoteRows:
 
     def columns(self) -> dict[Any, list[Any]]:
         """Return all values, by column. Raises: RemoteError; ValueError if they are too many."""
-        from streamweave_lab.tables.remote.values import decoded
+        from streamweave_lab.tables_and_charts.remote.values import decoded
 
         return decoded(self.ask("/table/values", {}, patient=True))
 

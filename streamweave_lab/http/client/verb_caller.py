@@ -20,11 +20,11 @@ from random import SystemRandom
 from typing import Any
 from uuid import uuid4
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.form import Form
 from streamweave_lab.config.history import History
 from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.errors import NotAllowedError, RemoteError, UnreachableError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.http.client import decoding
 from streamweave_lab.http.client.client import BusyError, LostError, RefusedRequest
 from streamweave_lab.http.client.leader import RunClient

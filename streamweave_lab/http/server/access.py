@@ -19,8 +19,8 @@ from starlette.datastructures import Headers, MutableHeaders
 from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.durations import Seconds, seconds_if_duration
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Seconds, seconds_if_duration
 from streamweave_lab.http.problems import Problem, problem_response
 from streamweave_lab.http.server.tokens import Token
 from streamweave_lab.status.health import SILENT

@@ -29,13 +29,16 @@ from pydantic_core import ErrorDetails, from_json
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response, StreamingResponse
 
-from streamweave_lab.actor import Actor, acting
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.form import Form, form_of
 from streamweave_lab.engine.questions.base import adapter
 from streamweave_lab.engine.verbs.requests import Body
 from streamweave_lab.engine.verbs.table import VERBS, VerbRow
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.actor import Actor, acting
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.masking.hiding import hide_in_values
+from streamweave_lab.helpers.showing import did_you_mean
+from streamweave_lab.helpers.threads import soon_on
 from streamweave_lab.http.models import CheckDocument, ClusterDocument
 from streamweave_lab.http.problems import Problem, problem_of, to_json
 from streamweave_lab.http.server.access import Limits, RateLimiter, has_token, read_body
@@ -43,16 +46,13 @@ from streamweave_lab.http.server.event_stream import EventFeed
 from streamweave_lab.http.server.operations import Operation, Operations, ServableRun
 from streamweave_lab.http.server.table_threads import TableThreads
 from streamweave_lab.http.server.tokens import Token
-from streamweave_lab.masking.hiding import hide_in_values
 from streamweave_lab.ops.metrics import prometheus
 from streamweave_lab.recording.archive import Archive
 from streamweave_lab.recording.past import PastRuns
-from streamweave_lab.showing import did_you_mean
 from streamweave_lab.status import health
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.shards.parts import broken_parts, stands_by
 from streamweave_lab.status.shards.problems import health_text
-from streamweave_lab.threads import soon_on
 
 
 class RecordMethods(Protocol):

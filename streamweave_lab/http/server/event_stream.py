@@ -14,12 +14,12 @@ from collections import deque
 from collections.abc import AsyncIterator
 from math import inf
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.protocol import BasicRun
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.threads import soon_on
 from streamweave_lab.http.problems import to_json
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.threads import soon_on
 
 # The library sse-starlette is not used, because importing it replaces uvicorn's signal handler for the whole process.
 

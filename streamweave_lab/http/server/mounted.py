@@ -17,9 +17,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Literal
 
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import ConfigError, StreamweaveError
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.extras import needing
 
 # Starlette and the modules that need it are imported on use: `from streamweave_lab import *` must work without it.
 if TYPE_CHECKING:

@@ -16,15 +16,15 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Protocol
 
-from streamweave_lab.actor import Actor, acting
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.event_loop import is_set_within
 from streamweave_lab.engine.protocol import BasicRun, Verb
 from streamweave_lab.engine.verbs.requests import Arguments
 from streamweave_lab.engine.verbs.table import VERBS
+from streamweave_lab.helpers.actor import Actor, acting
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.threads import soon_on
 from streamweave_lab.http.problems import Problem, problem_of, to_jsonable
 from streamweave_lab.status.document import Status
-from streamweave_lab.threads import soon_on
 
 MAX_KEPT = 256
 """Operations that are remembered after they have ended, together with their idempotency keys."""

@@ -34,6 +34,7 @@ from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peeked
 from streamweave_lab.engine.questions.settings import NodeSettings, SettingsQuestion
 from streamweave_lab.engine.verbs.requests import Body
 from streamweave_lab.engine.verbs.table import VERBS, VerbRow
+from streamweave_lab.helpers.installation import VERSION
 from streamweave_lab.http.models import (
     ClusterDocument,
     HealthDocument,
@@ -48,7 +49,6 @@ from streamweave_lab.http.problems import Problem, problem_of, problem_response,
 from streamweave_lab.http.server import endpoints, question_endpoints, table_endpoints
 from streamweave_lab.http.server.access import PROBES, RequestGuard, demand_token
 from streamweave_lab.http.server.endpoints import Answer, Api
-from streamweave_lab.installation import VERSION
 from streamweave_lab.recording.past import PastRun, PastRuns
 from streamweave_lab.recording.timeline import Timeline
 from streamweave_lab.status.document import ConfigStatus, Status

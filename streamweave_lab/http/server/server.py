@@ -20,10 +20,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, cast
 
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import internals_of
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.extras import needing
 
 with needing("run.serve()", "ops"):
     import uvicorn

@@ -21,12 +21,12 @@ from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
 from streamweave_lab.errors import MissingExtraError, NotHereError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.items.redaction import redact_error
+from streamweave_lab.helpers.extras import needing
 from streamweave_lab.http.problems import Problem
 from streamweave_lab.http.server.endpoints import Api
-from streamweave_lab.operators.values.tabular import NodeOrigin
+from streamweave_lab.operators.contents.tabular import NodeOrigin
 
 T = TypeVar("T")
 
@@ -48,7 +48,7 @@ async def page(api: Api, request: Request) -> Response:
     """GET /table: one page of rows, as text."""
 
     def read(node: Any, origin: NodeOrigin) -> Any:
-        from streamweave_lab.tables.rows import read_page
+        from streamweave_lab.tables_and_charts.rows import read_page
 
         return read_page(node, origin, _table_query(_query_of(request)))
 
@@ -60,7 +60,7 @@ async def check(api: Api, request: Request) -> Response:
     query = _convert(_query_of(request), _CheckQuery)
 
     def read(node: Any, origin: NodeOrigin) -> Any:
-        from streamweave_lab.tables.rows import misfit
+        from streamweave_lab.tables_and_charts.rows import misfit
 
         problem = "" if query.table is None else misfit(node, origin, _table_query(query.table))
         if query.chart is not None:
@@ -75,7 +75,7 @@ async def values(api: Api, request: Request) -> Response:
     """GET /table/values: all values, for `to_pandas()`."""
 
     def read(node: Any, origin: NodeOrigin) -> list[bytes]:
-        from streamweave_lab.tables.remote.values import TooLargeError, encoded
+        from streamweave_lab.tables_and_charts.remote.values import TooLargeError, encoded
 
         try:
             return encoded(node, origin)
@@ -161,7 +161,7 @@ def _find_table_node(run: Any, name: str) -> Any:
 
 def _import_charts() -> Any:
     with needing("a chart", "tables"):
-        from streamweave_lab.tables.remote import served_chart
+        from streamweave_lab.tables_and_charts.remote import served_chart
 
     return served_chart
 
@@ -178,7 +178,7 @@ def _query_of(request: Request) -> dict[str, Any]:
 
 def _table_query(fields: dict[str, Any]) -> Any:
     """Return the query for one page of a table. Raises: Problem 422."""
-    from streamweave_lab.tables.rows import MOST_ROWS, Query
+    from streamweave_lab.tables_and_charts.rows import MOST_ROWS, Query
 
     query = _convert(fields, Query)
     if not 1 <= query.rows <= MOST_ROWS or not 0 <= query.start <= _MAX_START:

@@ -10,8 +10,8 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from streamweave_lab.helpers.threads import in_thread
 from streamweave_lab.http.problems import Problem
-from streamweave_lab.threads import in_thread
 
 T = TypeVar("T")
 

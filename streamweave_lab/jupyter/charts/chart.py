@@ -25,8 +25,8 @@ from weakref import finalize
 import bokeh
 import traitlets
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import NotRunningError, UnreachableError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.charts.figure import FigureUpdater
 from streamweave_lab.jupyter.charts.picture import picture
@@ -34,13 +34,13 @@ from streamweave_lab.jupyter.charts.remote_reader import RemoteReader
 from streamweave_lab.jupyter.charts.saving import page_of
 from streamweave_lab.jupyter.tables.live import LONG_PAUSE_SECONDS, PAUSE_PER_READ_SECOND, PageView, SinkWidget
 from streamweave_lab.jupyter.tables.table import captioned_html, trouble_html
-from streamweave_lab.operators.values.tabular import NodeOrigin
-from streamweave_lab.tables.charts.changes import SentMarks
-from streamweave_lab.tables.charts.drawing import Drawing
-from streamweave_lab.tables.charts.plan import MisfitError, PlotArguments, checked_arguments
-from streamweave_lab.tables.charts.reading import ChartReader, plan_for
-from streamweave_lab.tables.charts.thinning import Zoom
-from streamweave_lab.tables.rows import row_count
+from streamweave_lab.operators.contents.tabular import NodeOrigin
+from streamweave_lab.tables_and_charts.charts.changes import SentMarks
+from streamweave_lab.tables_and_charts.charts.drawing import Drawing
+from streamweave_lab.tables_and_charts.charts.plan import MisfitError, PlotArguments, checked_arguments
+from streamweave_lab.tables_and_charts.charts.reading import ChartReader, plan_for
+from streamweave_lab.tables_and_charts.charts.thinning import Zoom
+from streamweave_lab.tables_and_charts.rows import row_count
 
 _MIN_PAUSE_SECONDS = 0.25
 """The least time between two updates, once all rows are read."""

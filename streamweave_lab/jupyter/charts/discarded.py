@@ -8,7 +8,7 @@ from __future__ import annotations
 from opcode import opmap
 from types import FrameType
 
-from streamweave_lab.platforms.hosts import display, in_kernel
+from streamweave_lab.helpers.platforms.hosts import display, in_kernel
 
 
 def show_if_discarded(widget: object, caller: FrameType | None) -> None:

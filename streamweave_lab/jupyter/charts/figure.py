@@ -38,11 +38,11 @@ from bokeh.models.annotations.legends import Legend, LegendItem
 from bokeh.models.renderers.glyph_renderer import GlyphRenderer
 from bokeh.plotting import figure
 
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.jupyter.charts.canvas import COLOURS
-from streamweave_lab.showing import show
-from streamweave_lab.tables.charts.drawing import Drawing
-from streamweave_lab.tables.charts.plan import ChartPlan, MisfitError
-from streamweave_lab.tables.charts.values import natural_order
+from streamweave_lab.tables_and_charts.charts.drawing import Drawing
+from streamweave_lab.tables_and_charts.charts.plan import ChartPlan, MisfitError
+from streamweave_lab.tables_and_charts.charts.values import natural_order
 
 _LEGEND: dict[str, Any] = {
     "click_policy": "hide",

@@ -12,10 +12,10 @@ from html import escape
 
 import numpy as np
 
+from streamweave_lab.helpers.showing import cut_to, how_many
 from streamweave_lab.jupyter.charts.canvas import GREY, Axis, image
 from streamweave_lab.jupyter.tables.table import captioned_html
-from streamweave_lab.showing import cut_to, how_many
-from streamweave_lab.tables.charts.drawing import Drawing
+from streamweave_lab.tables_and_charts.charts.drawing import Drawing
 
 _WIDTH, _HEIGHT = 820, 320
 _LEFT, _RIGHT, _TOP, _BOTTOM = 72, _WIDTH - 36, 10, _HEIGHT - 46

@@ -18,14 +18,14 @@ from typing import Any
 import numpy as np
 from msgspec import convert
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import RemoteError
-from streamweave_lab.operators.values.tabular import Remote
-from streamweave_lab.tables.charts.drawing import Drawing
-from streamweave_lab.tables.charts.plan import MisfitError, PlotArguments
-from streamweave_lab.tables.charts.thinning import Zoom
-from streamweave_lab.tables.charts.values import Floats
-from streamweave_lab.tables.remote.changes import (
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.operators.contents.tabular import Remote
+from streamweave_lab.tables_and_charts.charts.drawing import Drawing
+from streamweave_lab.tables_and_charts.charts.plan import MisfitError, PlotArguments
+from streamweave_lab.tables_and_charts.charts.thinning import Zoom
+from streamweave_lab.tables_and_charts.charts.values import Floats
+from streamweave_lab.tables_and_charts.remote.changes import (
     LONGEST_READ,
     MOST_ZOOMS,
     ChartAnswer,

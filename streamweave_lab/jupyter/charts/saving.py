@@ -14,9 +14,9 @@ from bokeh.document import Document
 from bokeh.embed import file_html
 from bokeh.resources import INLINE
 
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.jupyter.tables.table import captioned_html
-from streamweave_lab.showing import how_many
-from streamweave_lab.tables.charts.drawing import Drawing
+from streamweave_lab.tables_and_charts.charts.drawing import Drawing
 
 _PAGE = '{% block contents %}<div style="font:13px sans-serif;padding:8px">{{ said }}{{ super() }}</div>{% endblock %}'
 _DOT = 5

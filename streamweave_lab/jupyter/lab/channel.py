@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from streamweave_lab.errors import StreamweaveError
-from streamweave_lab.showing import show_error
+from streamweave_lab.helpers.showing import show_error
 
 FOLDER = "JUPYTER_STREAMWEAVE_DIR"
 """The environment variable in which Jupyter's server names the folder. A kernel without it does not listen."""

@@ -18,13 +18,13 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StreamweaveError
-from streamweave_lab.extras import optional
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.extras import optional
+from streamweave_lab.helpers.platforms.hosts import ipykernel_app
+from streamweave_lab.helpers.showing import show_error
 from streamweave_lab.jupyter.lab import runs
 from streamweave_lab.jupyter.lab.channel import FOLDER, Listener, Message, write
-from streamweave_lab.platforms.hosts import ipykernel_app
-from streamweave_lab.showing import show_error
 
 _OPEN_SECONDS = 20.0
 _LAST_PICTURES_SECONDS = 1.0

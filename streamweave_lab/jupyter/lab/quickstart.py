@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from streamweave_lab.installation import PACKAGE_FOLDER
+from streamweave_lab.helpers.installation import PACKAGE_FOLDER
 from streamweave_lab.jupyter.lab.copies import copy_all, read, write
 
 NAME = "01_quickstart.ipynb"

@@ -12,16 +12,16 @@ from secrets import token_hex
 from typing import Any, Literal, NotRequired, TypedDict, cast
 from weakref import WeakKeyDictionary
 
-from streamweave_lab.actor import acting
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.protocol import Run, Verb
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.errors import StreamweaveError
+from streamweave_lab.helpers.actor import acting
+from streamweave_lab.helpers.showing import duration, how_many, show_error, show_text, some_of
 from streamweave_lab.http.client.attached import attached
 from streamweave_lab.jupyter.incidents import texts_of, title_of, tone_of
 from streamweave_lab.jupyter.lab.rate import RunRate
 from streamweave_lab.jupyter.messages import Plain
-from streamweave_lab.showing import duration, how_many, show_error, show_text, some_of
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED, ending

@@ -11,8 +11,8 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
-from streamweave_lab.platforms.background import begin
-from streamweave_lab.showing import show_error, show_text
+from streamweave_lab.helpers.platforms.background import begin
+from streamweave_lab.helpers.showing import show_error, show_text
 
 Result = tuple[dict[str, Any], list[bytes]]
 """The content and the buffers of an answer."""

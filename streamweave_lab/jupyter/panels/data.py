@@ -10,9 +10,9 @@ from collections import Counter
 from itertools import zip_longest
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.grouping import grouped
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.data.changes import FEWEST_ITEMS
 from streamweave_lab.status.data.description import Description, FieldDescription, figure, share_text
 

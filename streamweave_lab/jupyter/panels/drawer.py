@@ -17,13 +17,13 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.protocol import Run
 from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peek, Peeked, PeekedItem
 from streamweave_lab.engine.questions.routing import insight_into
 from streamweave_lab.engine.questions.settings import NodeSettings, SettingsQuestion
 from streamweave_lab.engine.readings.read_splits import read_splits
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, Clock
 from streamweave_lab.jupyter.panels.answering import reason_of, when_done
 from streamweave_lab.status.document import RefusalStatus, SplitsStatus
 from streamweave_lab.status.lag import lag_order

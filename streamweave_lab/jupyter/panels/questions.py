@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.engine.questions import QUESTIONS
 from streamweave_lab.engine.questions.base import Question, adapter
 from streamweave_lab.engine.questions.routing import ask_run
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.jupyter.panels.answering import reason_of, when_done
 from streamweave_lab.jupyter.panels.data import Pictures
 from streamweave_lab.status.data.description import Description
 from streamweave_lab.status.signals.latency import latency_steps
-from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop

@@ -24,10 +24,10 @@ from streamweave_lab.engine.protocol import Run
 from streamweave_lab.engine.questions.base import adapter
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.jupyter.panels.answering import Result, answer_in_thread
 from streamweave_lab.jupyter.panels.changing import PageChanges
 from streamweave_lab.jupyter.panels.settings_reader import reader_of
-from streamweave_lab.showing import show
 
 _MAX_VERIFY_SECONDS = 600
 """The same limit as over HTTP."""

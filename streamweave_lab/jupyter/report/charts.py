@@ -16,12 +16,12 @@ from bokeh.models import ColumnDataSource, DatetimeTickFormatter, HoverTool, Num
 from bokeh.models.annotations.labels import Label
 from bokeh.plotting import figure
 
+from streamweave_lab.helpers.showing import cut_to, duration
 from streamweave_lab.jupyter.assets import bokeh_library
 from streamweave_lab.jupyter.charts.canvas import COLOURS, GREY
 from streamweave_lab.jupyter.incidents import title_of
 from streamweave_lab.jupyter.report.markup import Html, note, tag
 from streamweave_lab.jupyter.report.series import Series, joined, series_of, smoothed, window_for
-from streamweave_lab.showing import cut_to, duration
 from streamweave_lab.status.document import EventStatus, Status, item_count
 from streamweave_lab.status.findings import action_of, change_of
 

@@ -18,7 +18,7 @@ from weakref import WeakKeyDictionary
 
 from streamweave_lab.engine.protocol import Run
 from streamweave_lab.errors import MissingExtraError
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 from streamweave_lab.jupyter.earlier_runs import KeptRun
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.panels.settings_reader import SettingsReading, reader_of

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.tuning_form import tuned_fields
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import duration, how_many, instant, raised_where
 from streamweave_lab.jupyter.incidents import texts_of, title_of, tone_of
 from streamweave_lab.jupyter.report.markup import Html, note, table, tag, time_cell, utc_text
 from streamweave_lab.jupyter.static_view import marked_drawing
-from streamweave_lab.showing import duration, how_many, instant, raised_where
 from streamweave_lab.status.ending import dropped_at_end, ending
 from streamweave_lab.status.explain import QUESTIONS, explain
 from streamweave_lab.status.findings import action_of, alarming_roots, change_of

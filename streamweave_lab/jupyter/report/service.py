@@ -12,8 +12,8 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.protocol import Run
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.jupyter.feed import Feed
 from streamweave_lab.jupyter.panels.answering import Result, answer_in_thread
 from streamweave_lab.jupyter.panels.settings_reader import reader_of

@@ -17,16 +17,16 @@ from weakref import ref
 
 import ipywidgets
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
 from streamweave_lab.graph.items.redaction import redact_error
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.platforms.background import Pauses, Wakeup, keep_working
+from streamweave_lab.helpers.platforms.hosts import in_kernel
 from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.display import keep_picture
 from streamweave_lab.jupyter.following import on_successor
 from streamweave_lab.jupyter.lab.kernel import add_widget
-from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, NodeOrigin, Tabular
-from streamweave_lab.platforms.background import Pauses, Wakeup, keep_working
-from streamweave_lab.platforms.hosts import in_kernel
+from streamweave_lab.operators.contents.tabular import ATTACH_AGAIN, NodeOrigin, Tabular
 
 LEASE_SECONDS = 60.0
 """How long a view counts as visible after it last said so. A page that is closed says nothing."""

@@ -12,11 +12,11 @@ from html import escape
 from typing import Any
 
 from streamweave_lab.errors import NotRunningError
-from streamweave_lab.extras import if_installed, needing
 from streamweave_lab.graph.facts import facts_of
-from streamweave_lab.operators.values.tabular import NodeOrigin
-from streamweave_lab.showing import how_many, show
-from streamweave_lab.tables.rows import MOST_ROWS, Page, Query, TableRow, misfit, read_page
+from streamweave_lab.helpers.extras import if_installed, needing
+from streamweave_lab.helpers.showing import how_many, show
+from streamweave_lab.operators.contents.tabular import NodeOrigin
+from streamweave_lab.tables_and_charts.rows import MOST_ROWS, Page, Query, TableRow, misfit, read_page
 
 # Inline styles, because a page that does not trust a notebook removes all others.
 BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"

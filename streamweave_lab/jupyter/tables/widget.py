@@ -22,13 +22,13 @@ from weakref import WeakKeyDictionary
 
 import traitlets
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import UnreachableError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.tables.live import LONG_PAUSE_SECONDS, PAUSE_PER_READ_SECOND, PageView, SinkWidget
 from streamweave_lab.jupyter.tables.table import NodeTable, last_page, static_table, trouble_html
-from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, NodeOrigin
-from streamweave_lab.tables.rows import Query, read_page
+from streamweave_lab.operators.contents.tabular import ATTACH_AGAIN, NodeOrigin
+from streamweave_lab.tables_and_charts.rows import Query, read_page
 
 _MIN_PAUSE_SECONDS = 1.0
 

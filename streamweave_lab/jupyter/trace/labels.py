@@ -11,7 +11,7 @@ from typing import Any
 
 from streamweave_lab.engine.tracing.steps import TraceRecording, WindowSpan
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.showing import cut_to, instant
+from streamweave_lab.helpers.showing import cut_to, instant
 
 _LONGEST = 28
 _PARTS = re.compile(

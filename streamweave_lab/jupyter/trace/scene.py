@@ -18,10 +18,10 @@ from streamweave_lab.engine.tracing.answers import sending_text
 from streamweave_lab.engine.tracing.lateness import closing_move, move_to, too_late_for
 from streamweave_lab.engine.tracing.steps import Move, StepEnd, TraceRecording, TraceStep, WindowSpan
 from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.helpers.showing import DATES_BEGIN, DATES_END, instant
 from streamweave_lab.jupyter.charts.canvas import GREY
 from streamweave_lab.jupyter.trace.labels import label_of, texts_of_steps
 from streamweave_lab.operators.windows.sizes import Session, Sliding
-from streamweave_lab.showing import DATES_BEGIN, DATES_END, instant
 
 AFTER = 0.4
 """A result or a watermark is drawn this many ticks to the right of the item that has caused it."""

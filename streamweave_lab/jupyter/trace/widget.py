@@ -17,12 +17,12 @@ import traitlets
 
 from streamweave_lab.engine.tracing.trace import Trace
 from streamweave_lab.graph.items.gc_pacing import collecting_less_often
+from streamweave_lab.helpers.platforms.hosts import in_kernel
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.lab.pictures import MARK
 from streamweave_lab.jupyter.trace.scene import AFTER, Scene, arrange
 from streamweave_lab.jupyter.trace.still import still_html
-from streamweave_lab.platforms.hosts import in_kernel
 
 _PAGE = """<!DOCTYPE html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>{title}</title>

@@ -13,12 +13,12 @@ import traitlets
 
 from streamweave_lab.engine.events.event_log import warn
 from streamweave_lab.engine.protocol import BasicRun, Run
+from streamweave_lab.helpers.showing import show_error
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.display import keep_picture, shared_console
 from streamweave_lab.jupyter.widgets.followers import WidgetFigures
 from streamweave_lab.jupyter.widgets.still import still
-from streamweave_lab.showing import show_error
 
 
 class SingleWidget(BaseWidget):

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from html import escape
 
+from streamweave_lab.helpers.showing import instant
 from streamweave_lab.jupyter import static_view as view
 from streamweave_lab.jupyter.frames import settings
-from streamweave_lab.showing import instant
 from streamweave_lab.status.document import Status, item_count
 from streamweave_lab.status.ending import ending
 

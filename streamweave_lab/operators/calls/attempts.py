@@ -6,13 +6,13 @@ import math
 from collections.abc import Callable
 from typing import Any
 
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, NotAwaitedError, SetAsideError, user_failure
 from streamweave_lab.graph.checks.user_functions import kind_of
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
 from streamweave_lab.operators.calls.failures import status_of, transient
 from streamweave_lab.operators.combining.holding import check_at_least_one
+from streamweave_lab.operators.deep_copies.originals import MAKE_A_NEW_ITEM, Original
 from streamweave_lab.operators.function_base import FunctionNode
-from streamweave_lab.operators.values.originals import MAKE_A_NEW_ITEM, Original
 
 ErrorTypes = type[Exception] | tuple[type[Exception], ...] | Callable[[Any], object]
 """The value of `errors=`: the exceptions to retry, or a function that says so of each."""

@@ -13,19 +13,19 @@ from typing import Any, Literal
 from pydantic import BaseModel
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration, parse_rate, seconds_above_zero
 from streamweave_lab.errors import GraphError, NotAwaitedError, SetAsideError
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
+from streamweave_lab.helpers.durations import Duration, parse_rate, seconds_above_zero
+from streamweave_lab.helpers.platforms import refuse_in_browser
+from streamweave_lab.helpers.showing import how_many, show
 from streamweave_lab.operators.calls.attempts import Attempting, ErrorTypes, WrongResultsError
 from streamweave_lab.operators.calls.failures import status_of, transient, verdict_of_client
 from streamweave_lab.operators.calls.rate import Rate
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.function_base import is_async
-from streamweave_lab.platforms import refuse_in_browser
-from streamweave_lab.showing import how_many, show
 
 _NOT_ABOUT_ITEMS = (401, 402, 407, 429, 503, 529)
 """HTTP statuses for which no item is to blame: the key or the account is wrong, or the server is overloaded."""

@@ -6,7 +6,7 @@ import sys
 from contextlib import suppress
 from typing import Any
 
-from streamweave_lab.network_errors import http_status_of, is_connection_error, status_may_pass, wrapped_errors
+from streamweave_lab.helpers.network_errors import http_status_of, is_connection_error, status_may_pass, wrapped_errors
 
 _NO_ANSWER = {
     "httpx": ("TimeoutException", "NetworkError"),

@@ -10,8 +10,8 @@ from collections import deque
 from itertools import takewhile
 from math import ceil, inf
 
-from streamweave_lab.clock import Clock
 from streamweave_lab.graph.placement import Placement
+from streamweave_lab.helpers.clock import Clock
 
 _USED = 0.98
 """The share of the rate that is used. Requests do not reach a server as evenly as they leave."""

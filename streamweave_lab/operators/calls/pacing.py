@@ -8,8 +8,8 @@ from threading import Lock
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
-from streamweave_lab.clock import Clock
-from streamweave_lab.durations import rate_text
+from streamweave_lab.helpers.clock import Clock
+from streamweave_lab.helpers.durations import rate_text
 from streamweave_lab.operators.calls.call import Call
 from streamweave_lab.operators.calls.pace import CallPace
 from streamweave_lab.operators.calls.rate import Rate

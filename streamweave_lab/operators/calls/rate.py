@@ -9,10 +9,10 @@ from math import inf
 from numbers import Real
 from typing import Any
 
-from streamweave_lab.durations import amount_and_period
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import kind_of
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.durations import amount_and_period
+from streamweave_lab.helpers.showing import show
 
 
 class Rate:

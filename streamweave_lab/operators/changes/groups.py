@@ -25,12 +25,12 @@ from streamweave_lab.operators.changes.inverses import CountedValues, check_inve
 from streamweave_lab.operators.changes.placing import key_of_changes
 from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
+from streamweave_lab.operators.deep_copies.copies import returns_copy
+from streamweave_lab.operators.deep_copies.restoring import own_dict, used_up
 from streamweave_lab.operators.function_base import check_key
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, StateTable
 from streamweave_lab.operators.newest.order_watch import graph_of
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.operators.values.restoring import own_dict, used_up
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.folds.reads import reads_of
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout

@@ -12,9 +12,9 @@ from typing import Any
 
 from streamweave_lab.operators.contents.facts import Fact, Held, Items, Parts
 from streamweave_lab.operators.contents.state_views import StateView
+from streamweave_lab.operators.deep_copies.restoring import own_dict
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.table import KeyedTable
-from streamweave_lab.operators.values.restoring import own_dict
 
 Entry = tuple[Any, Any]
 """The node's key of a row, and the row."""

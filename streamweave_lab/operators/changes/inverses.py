@@ -13,12 +13,12 @@ from typing import Any, NamedTuple
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.changes import exact_sums
 from streamweave_lab.operators.changes.exact_sums import NeverAddedError
 from streamweave_lab.operators.keyed.standings import Standings
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.windows.folds.folds import Fold, written
-from streamweave_lab.showing import show
 
 _INVERTIBLE = ("count", "sum", "mean", "std", "min", "max", "count_distinct")
 

@@ -22,16 +22,16 @@ from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import In, Out, Outlet
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.changes.indexed_rows import Entry, IndexedRows, dealt_rows
 from streamweave_lab.operators.changes.placing import key_of_changes
 from streamweave_lab.operators.changes.sending import Timed, send_in_turns
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, fields_of_all, saved_fields
 from streamweave_lab.operators.combining.matching.node import MatchingNode, shard_key
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
+from streamweave_lab.operators.deep_copies.copies import returns_copy
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, StateTable
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.showing import show
 
 _PORTS = {"left": "left", "right": "right", "held": "left"}
 """The input of the rows in each part of the state."""

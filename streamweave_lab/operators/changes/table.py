@@ -17,12 +17,12 @@ from streamweave_lab.graph.fields.picking import Names, names_of, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure, with_times
 from streamweave_lab.graph.node import Node, Step
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.changes.placing import key_of_rows_and_changes
 from streamweave_lab.operators.changes.sending import send_in_turns
 from streamweave_lab.operators.newest.by_key import NewestByKey
 from streamweave_lab.operators.newest.rule import Newest
 from streamweave_lab.operators.reshaping.base import Row, RowStep, row_of
-from streamweave_lab.showing import show
 
 T = TypeVar("T", bound=Any, default=Any)
 

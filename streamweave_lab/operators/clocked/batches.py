@@ -16,7 +16,6 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from operator import itemgetter
 from typing import Any
 
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read, StateFacts
@@ -24,15 +23,16 @@ from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure, with_times
 from streamweave_lab.graph.port import T
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
 from streamweave_lab.operators.clocked.delay import WaitingStep
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Held, Items
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
+from streamweave_lab.operators.deep_copies.copies import returns_copy
 from streamweave_lab.operators.function_base import check_key
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.values.copies import returns_copy
 
 _OpenList = tuple[float, list[Any], list[float]]
 """The time of day at which a list began, its items, and the event times of those that have one."""

@@ -16,13 +16,13 @@ from heapq import heappop, heappush
 from operator import itemgetter
 from typing import Any
 
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, StateFacts
 from streamweave_lab.graph.items.moments import Stay
 from streamweave_lab.graph.items.stopping import stopper_of, with_times
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, T
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
 from streamweave_lab.operators.clocked.earliest_time import EarliestTime
 from streamweave_lab.operators.clocked.timers import Alarm
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns

@@ -21,16 +21,16 @@ from types import CoroutineType
 from typing import Any
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.copying.value_shapes import SCALARS
 from streamweave_lab.graph.facts import Facts, StateFacts
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.port import I_contra, O_co
+from streamweave_lab.helpers.durations import Duration
 from streamweave_lab.operators.calls.attempts import Attempting, ErrorTypes
 from streamweave_lab.operators.clocked.delay import PostponingStep
+from streamweave_lab.operators.deep_copies.originals import Original
 from streamweave_lab.operators.function_base import is_async
-from streamweave_lab.operators.values.originals import Original
-from streamweave_lab.operators.values.value_shapes import SCALARS
 
 
 class Retry(PostponingStep[I_contra, O_co], Attempting):

@@ -18,7 +18,6 @@ from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import HoldFullError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Bound, Facts, Read, StateFacts
@@ -28,18 +27,19 @@ from streamweave_lab.graph.items.stopping import each_item, item_failure, with_t
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
 from streamweave_lab.graph.values.node_warnings import CURRENT_RUN, warn_once
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
+from streamweave_lab.helpers.showing import instant
 from streamweave_lab.operators.clocked.earliest_time import EarliestTime
 from streamweave_lab.operators.clocked.timers import TICK, WallTime
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Fact, Held, Item, Parts
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
+from streamweave_lab.operators.deep_copies.copies import returns_copy
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.standstill import StandstillSpan, WaitsForItems
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.showing import instant
 
 _FEWER_KEYS = "give it a larger hold=, or fewer seconds"
 

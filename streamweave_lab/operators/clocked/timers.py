@@ -13,8 +13,8 @@ from collections.abc import Iterable
 from heapq import heapify, heappop, heappush
 from typing import Any, Literal
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.graph.node import Node
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.operators.contents.facts import Due
 from streamweave_lab.operators.contents.state_views import TimerView
 from streamweave_lab.operators.keyed.standstill import StandstillSpan

@@ -19,7 +19,6 @@ from typing import Any, Literal, overload
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, HoldFullError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Bound, Facts, Read
@@ -27,6 +26,7 @@ from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.port import In, Out, Outlet
+from streamweave_lab.helpers.durations import Duration
 from streamweave_lab.operators.combining.holding import (
     WAITING,
     HoldingNode,
@@ -38,11 +38,11 @@ from streamweave_lab.operators.combining.matching.flat_rows import Row, fields_o
 from streamweave_lab.operators.combining.matching.keys import KeyArgument, comparable, rekeyed
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.contents.facts import Held, Item, Parts
+from streamweave_lab.operators.deep_copies.copies import returns_copy
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, keyed_state
 from streamweave_lab.operators.keyed.running_results import SendsRunningResults
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.values.copies import returns_copy
 
 P = TypeVar("P", default=tuple[Any, ...])
 """The type that the node sends: tuples, or with `flat=True` rows."""

@@ -23,7 +23,6 @@ from typing import TYPE_CHECKING, Any, Generic
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError, UnmatchedError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.edges import TakesChanges
@@ -35,6 +34,7 @@ from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import I_contra, In, O_co, Out
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
 from streamweave_lab.operators.changes.indexed_rows import IndexedRows, dealt_rows
 from streamweave_lab.operators.changes.placing import key_of_changes
 from streamweave_lab.operators.combining.holding import (
@@ -50,12 +50,12 @@ from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, fie
 from streamweave_lab.operators.combining.matching.keys import rekeyed
 from streamweave_lab.operators.contents.facts import Held, Item
 from streamweave_lab.operators.contents.slices import chunks_of
+from streamweave_lab.operators.deep_copies.copies import returns_copy
+from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.function_base import check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, keyed_state
 from streamweave_lab.operators.keyed.table import StateTable
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.windows.late_rule import report_partly_late
 
 if TYPE_CHECKING:

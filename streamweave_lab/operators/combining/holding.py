@@ -18,12 +18,12 @@ from itertools import repeat
 from operator import lt
 from typing import Any
 
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Bound
 from streamweave_lab.graph.items.stopping import with_times
 from streamweave_lab.graph.node import Node
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.sizes import Tumbling
 

@@ -28,7 +28,6 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, overload
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Facts, Read, StateFacts
@@ -36,17 +35,18 @@ from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.stopping import item_failure
 from streamweave_lab.graph.port import In, Out, Outlet
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
 from streamweave_lab.operators.combining.holding import PAUSE, HoldingNode, do_in_turns, waiting_limit
 from streamweave_lab.operators.combining.matching.buffering import BufferingJoin, HeldItem
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, Row, fields_of_all, saved_fields
 from streamweave_lab.operators.contents.joins import BothSidesView, SideView
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
+from streamweave_lab.operators.deep_copies.copies import returns_copy
+from streamweave_lab.operators.deep_copies.restoring import used_up
+from streamweave_lab.operators.exact_time import TimeBound, last_instant, plus
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.join_buffer import JoinBuffer
 from streamweave_lab.operators.keyed.table import GrowingList, HasTables, StateTable
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.operators.values.exact_time import TimeBound, last_instant, plus
-from streamweave_lab.operators.values.restoring import used_up
 from streamweave_lab.operators.windows.calendar import tumbling_from
 from streamweave_lab.operators.windows.dealing import renumbered
 from streamweave_lab.operators.windows.sizes import Tumbling

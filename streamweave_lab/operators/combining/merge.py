@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, overload
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import HoldFullError
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import Facts, StateFacts
@@ -23,6 +22,7 @@ from streamweave_lab.graph.items.stopping import with_times
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.on_columns import AllNeedRows
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, In, Out, Outlet, T
+from streamweave_lab.helpers.durations import Duration
 from streamweave_lab.operators.combining.holding import (
     WAITING,
     check_at_least_one,

@@ -12,11 +12,11 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
+from streamweave_lab.helpers.showing import instant
 from streamweave_lab.operators.contents.facts import MOST_ITEMS, Fact, Held, Item, Items, Parts
 from streamweave_lab.operators.contents.slices import SLICE, Pairs, sample_of, slices_of
 from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.keyed.join_buffer import JoinBuffer
-from streamweave_lab.showing import instant
 
 _COMPARED_AT_ONCE = 1024
 """How many keys a look-up compares between two pauses."""

@@ -23,7 +23,7 @@ from uuid import UUID
 
 from streamweave_lab.graph.items.plain_values import nanoseconds_of
 from streamweave_lab.graph.items.redaction import Remark
-from streamweave_lab.showing import show, show_text
+from streamweave_lab.helpers.showing import show, show_text
 
 LONGEST_KEY = 2000
 """The most characters that the text of a key may have."""

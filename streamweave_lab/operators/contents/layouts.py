@@ -20,14 +20,16 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.config.model import Config
 from streamweave_lab.graph.code.origins import MODULE_PREFIX, is_package_module
+from streamweave_lab.graph.copying.imprints import is_handle
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.values.imprints import is_handle
 
 Samples = list[tuple[Sequence[Any], int]]
 """Some parts of a value, in groups. Each group comes with the number of parts for which it stands."""
 
 _CODE = (type, ModuleType, FunctionType, BuiltinFunctionType, MethodType, GeneratorType, partial, Enum, Node, Config)
-_MACHINERY = tuple(MODULE_PREFIX + name for name in ("engine", "cluster", "launch", "state", "jupyter", "clock"))
+_MACHINERY = tuple(
+    MODULE_PREFIX + name for name in ("engine", "cluster", "launch", "state", "jupyter", "helpers.clock")
+)
 _HAS_GC_HEADER = 1 << 14
 """A flag of classes."""
 _ALIGNMENT = 16

@@ -11,8 +11,8 @@ from contextlib import suppress
 from sys import getsizeof
 from typing import Any, cast
 
+from streamweave_lab.graph.copying.value_shapes import SCALARS
 from streamweave_lab.operators.contents.layouts import Samples, layout_of
-from streamweave_lab.operators.values.value_shapes import SCALARS
 
 _SAMPLE_SIZE = 32
 """How many parts of a container are measured."""

@@ -12,10 +12,10 @@ from types import CoroutineType
 from typing import Any
 
 from streamweave_lab.graph.items.redaction import Remark
+from streamweave_lab.helpers.showing import show_text
 from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.sizes import size_of
 from streamweave_lab.operators.windows.folds.folds import Fold
-from streamweave_lab.showing import show_text
 
 _MAX_COPY_BYTES = 100_000
 """The largest accumulator that is copied for a user's `result` function. That takes a few milliseconds."""

@@ -24,7 +24,7 @@ from streamweave_lab.operators.contents.slices import ABSENT, SLICE, Pairs, chun
 if TYPE_CHECKING:
     _Tabular = object
 else:
-    from streamweave_lab.operators.values.tabular import Tabular as _Tabular
+    from streamweave_lab.operators.contents.tabular import Tabular as _Tabular
 
 
 class StateView:

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from streamweave_lab.platforms.hosts import styled
-from streamweave_lab.showing import how_many, html_table, instant, printable_line, text_table
+from streamweave_lab.helpers.platforms.hosts import styled
+from streamweave_lab.helpers.showing import how_many, html_table, instant, printable_line, text_table
 
 
 @dataclass(frozen=True)

@@ -14,11 +14,11 @@ from streamweave_lab.graph.items.stopping import with_times
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.contents.slices import chunks_of
+from streamweave_lab.operators.contents.tabular import Tabular
 from streamweave_lab.operators.dead_letters.groups import LetterGroup, Letters, error_name, summed
+from streamweave_lab.operators.deep_copies.copies import at_once, returns_copy
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, StateTable
-from streamweave_lab.operators.values.copies import at_once, returns_copy
-from streamweave_lab.operators.values.tabular import Tabular
 
 TRAIT = "keeps dead letters"
 _REMEDY = "reprocess or discard its dead letters"

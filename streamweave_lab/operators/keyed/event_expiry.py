@@ -26,9 +26,9 @@ from streamweave_lab.errors import NoEventTimeError
 from streamweave_lab.graph.batch import BehindTime
 from streamweave_lab.graph.items.stopping import stopper_of
 from streamweave_lab.operators.contents.facts import Due
+from streamweave_lab.operators.deep_copies.restoring import used_up
+from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.keyed.table import KeyedTable
-from streamweave_lab.operators.values.exact_time import plus
-from streamweave_lab.operators.values.restoring import used_up
 
 if TYPE_CHECKING:
     from streamweave_lab.operators.keyed.expiry import ExpiringNode

@@ -29,19 +29,19 @@ from itertools import takewhile
 from operator import itemgetter
 from typing import Any, Literal, TypeVar, get_args
 
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.facts import StateFacts
 from streamweave_lab.graph.node import Node
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
 from streamweave_lab.operators.clocked.timers import Alarm
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Held
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews
+from streamweave_lab.operators.deep_copies.restoring import used_up
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.event_expiry import REPORT_EVERY, EventExpiry, is_by_event_time
 from streamweave_lab.operators.keyed.standstill import StandstillSpan, WaitsForItems
 from streamweave_lab.operators.keyed.table import HasTables, KeyedTable, StateTable
-from streamweave_lab.operators.values.restoring import used_up
 
 ExpireBy = Literal["clock", "event_time"]
 

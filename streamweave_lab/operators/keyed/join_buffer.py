@@ -16,9 +16,9 @@ from collections.abc import Callable, Collection, Iterator
 from heapq import heappop, heappush
 from typing import Any
 
+from streamweave_lab.operators.deep_copies.restoring import used_up
+from streamweave_lab.operators.exact_time import TimeBound
 from streamweave_lab.operators.keyed.table import KeyedTable
-from streamweave_lab.operators.values.exact_time import TimeBound
-from streamweave_lab.operators.values.restoring import used_up
 
 _Row = tuple[float, Any, Any]
 """Event time in seconds, key, item."""

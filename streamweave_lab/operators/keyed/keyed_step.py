@@ -26,25 +26,25 @@ from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import Duration, Seconds, as_seconds
 from streamweave_lab.errors import HoldFullError, NoEventTimeError, StateError
 from streamweave_lab.graph.batch import Batch, behind, watermarks_of
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
+from streamweave_lab.graph.copying.containers import IMMUTABLE_TYPES, copy_containers
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names, picker
-from streamweave_lab.graph.items.copying import IMMUTABLE_TYPES, copy_containers
 from streamweave_lab.graph.items.stopping import item_failure, stopper_of
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.port import I_contra, O_co, Out
+from streamweave_lab.helpers.durations import Duration, Seconds, as_seconds
 from streamweave_lab.operators.clocked.timers import TICK
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns, waiting_limit
+from streamweave_lab.operators.deep_copies.sent_copies import SentCopies
+from streamweave_lab.operators.exact_time import last_instant
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.expiry import ExpireBy
 from streamweave_lab.operators.keyed.per_key import initials_in
 from streamweave_lab.operators.keyed.step_state import KeyedStepState, state_of_step
-from streamweave_lab.operators.values.exact_time import last_instant
-from streamweave_lab.operators.values.sent_copies import SentCopies
 
 # Bound and default as in graph/port.py: for lambdas of which nothing is known.
 K = TypeVar("K", bound=Any, default=Any)

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Generic, Self, overload
 from typing_extensions import TypeVar
 
 from streamweave_lab.errors import NotRunningError
+from streamweave_lab.graph.copying.value_shapes import SCALARS, can_change
 from streamweave_lab.graph.own_names import as_defined
-from streamweave_lab.operators.values.value_shapes import SCALARS, can_change
 
 if TYPE_CHECKING:
     from streamweave_lab.operators.keyed.keyed_step import KeyedStep

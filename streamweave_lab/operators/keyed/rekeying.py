@@ -17,7 +17,7 @@ from functools import cache
 from itertools import chain
 from typing import Any
 
-from streamweave_lab.operators.values.copies import copy_state
+from streamweave_lab.operators.deep_copies.copies import copy_state
 
 _TIMER_ENTRIES = ("timers", "timeouts")
 

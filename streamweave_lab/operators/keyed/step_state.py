@@ -37,14 +37,14 @@ from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.operators.clocked.timers import Timers, WallTime
 from streamweave_lab.operators.combining.holding import HoldingNode
 from streamweave_lab.operators.contents.state_views import NamedView, StateView
+from streamweave_lab.operators.deep_copies.copies import returns_copy
+from streamweave_lab.operators.deep_copies.restoring import own_state, used_up
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode, dealt_ages
 from streamweave_lab.operators.keyed.per_key import initials_in, per_key_names
 from streamweave_lab.operators.keyed.rekeying import is_keyed_state, migrated_with_timers
 from streamweave_lab.operators.keyed.standstill import StandstillSpan
 from streamweave_lab.operators.keyed.table import KeyedTable, StateTable
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.operators.values.restoring import own_state, used_up
 
 
 class KeyedStepState(ExpiringNode, HoldingNode):

@@ -15,14 +15,14 @@ from streamweave_lab.graph.changes.row_change import RowChange, is_same_row, new
 from streamweave_lab.graph.facts import StateFacts
 from streamweave_lab.graph.fields.picking import names_of, picker
 from streamweave_lab.operators.contents.facts import Held, Item
+from streamweave_lab.operators.contents.tabular import Tabular
+from streamweave_lab.operators.deep_copies.copies import returns_copy
+from streamweave_lab.operators.deep_copies.restoring import own_dict
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.newest.key_times import NO_ITEM, dealt_times
 from streamweave_lab.operators.newest.node import KeepsNewest
 from streamweave_lab.operators.newest.rule import is_deletion
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.operators.values.restoring import own_dict
-from streamweave_lab.operators.values.tabular import Tabular
 
 T = TypeVar("T", bound=Any, default=Any)
 

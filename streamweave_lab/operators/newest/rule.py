@@ -15,7 +15,6 @@ from collections.abc import Callable
 from math import inf
 from typing import Any, Literal, NamedTuple
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.expressions import Expression
@@ -32,8 +31,9 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
 from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.ordering import check_order
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
-from streamweave_lab.showing import show
 
 Newest = Literal["arrival", "event_time"] | Names | Expression
 

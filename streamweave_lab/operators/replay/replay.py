@@ -30,8 +30,6 @@ from numbers import Real
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError, UsedUpError, user_failure
 from streamweave_lab.graph.facts import Facts, has_own_code
 from streamweave_lab.graph.fields.picking import Names
@@ -40,11 +38,13 @@ from streamweave_lab.graph.items.event_time import to_seconds
 from streamweave_lab.graph.on_columns import GivesColumns, WantedColumns
 from streamweave_lab.graph.port import O_co
 from streamweave_lab.graph.source import END, AsyncSource, Poll, Since, Source, Wait, ahead_of, lag_and_idle_after
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.showing import how_many, show
 from streamweave_lab.operators.combining.holding import warn_of_no_effect
 from streamweave_lab.operators.replay.pace import NextItem
 from streamweave_lab.operators.replay.tables import ReplayedTable, table_in
 from streamweave_lab.operators.replay.used_iterators import IteratorUse, items_gone, use_of
-from streamweave_lab.showing import how_many, show
 
 
 class Replay(Source[O_co], GivesColumns):

@@ -25,8 +25,8 @@ from zlib import crc32
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.items.dict_rows import dict_builder
 from streamweave_lab.graph.on_columns import NeedsRows
-from streamweave_lab.masking.hiding import hide_undeclared
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.columns.batch import Cells, Columns

@@ -23,11 +23,11 @@ from streamweave_lab.graph.fields.picking import Names, expression_of, is_named,
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.values.equality import join_key
 from streamweave_lab.graph.values.kinds import never_equal
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.changes.halves import RowOutcome
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.reshaping.base import Row, RowStep, row_of
 from streamweave_lab.operators.reshaping.lookup_table import LookupTable
-from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.columns.lookup import ColumnLookup

@@ -21,9 +21,9 @@ from streamweave_lab.graph.fields.fields import nearest_names
 from streamweave_lab.graph.items.iterators import collected
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.values.equality import join_key
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.replay.tables import lasting, table_in
 from streamweave_lab.operators.reshaping.base import row_of
-from streamweave_lab.showing import show
 
 _PLAIN_KEY_TYPES = frozenset((str, int))
 """Values of these types are their own `join_key`."""

@@ -14,8 +14,8 @@ from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.fields.fields import field_reader
 from streamweave_lab.graph.fields.no_values import refuse_aggregate
 from streamweave_lab.graph.fields.picking import names_of
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.reshaping.base import Row, RowStep
-from streamweave_lab.showing import show
 
 
 class Select(RowStep):

@@ -11,9 +11,9 @@ from datetime import tzinfo
 from functools import lru_cache
 from typing import Any, Literal, SupportsIndex, get_args
 
-from streamweave_lab.durations import seconds_above_zero, seconds_if_duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.durations import seconds_above_zero, seconds_if_duration
+from streamweave_lab.helpers.showing import show
 
 Closed = Literal["right", "left", "both", "none"]
 

@@ -10,12 +10,12 @@ from typing import Any
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.rolling.extent import Extent, is_whole_number
-from streamweave_lab.operators.rolling.frames import QUICK_RESULTS
+from streamweave_lab.operators.rolling.recent_rows import QUICK_RESULTS
 from streamweave_lab.operators.windows.folds.folds import Fold, count
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.folds.several import Aggregates, compiled
-from streamweave_lab.showing import show
 
 _ANY_RESULT = "a{n} if result{n} is None else result{n}(a{n})"
 

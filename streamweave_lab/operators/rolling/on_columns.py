@@ -23,9 +23,9 @@ from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.combining.holding import PAUSE
 from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays
 from streamweave_lab.operators.reshaping.base import Row, row_of
-from streamweave_lab.operators.rolling.frames import RollingRows, Values
 from streamweave_lab.operators.rolling.min_rows import counter_name
 from streamweave_lab.operators.rolling.reading import as_objects, values_for_frames
+from streamweave_lab.operators.rolling.recent_rows import RollingRows, Values
 from streamweave_lab.operators.rolling.scans import Spans, can_scan, scanned
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from streamweave_lab.columns.groups import by_code_and_key, values_at
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
-from streamweave_lab.operators.rolling.frames import Values
+from streamweave_lab.operators.rolling.recent_rows import Values
 
 
 def read_columns(key: object, folds: Iterable[Any], columns: Columns) -> list[Array]:

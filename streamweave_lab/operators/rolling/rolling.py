@@ -25,7 +25,6 @@ from math import floor, inf
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, SupportsIndex
 
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, HoldFullError
 from streamweave_lab.graph.batch import Batch, plain_times
 from streamweave_lab.graph.facts import Facts, Read
@@ -38,26 +37,27 @@ from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import AllNeedRows
 from streamweave_lab.graph.port import Out
 from streamweave_lab.graph.values.node_warnings import warn_once
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.combining.holding import WAITING, do_in_turns, waiting_limit
 from streamweave_lab.operators.combining.sorting import SortingNode
 from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.so_far import so_far
+from streamweave_lab.operators.deep_copies.copies import returns_copy
+from streamweave_lab.operators.deep_copies.restoring import own_state, used_up
 from streamweave_lab.operators.function_base import check_key
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, keyed_state
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.reshaping.base import Row, row_of
 from streamweave_lab.operators.rolling.extent import Closed, Extent
-from streamweave_lab.operators.rolling.frames import FrameFunctions, RollingRows, Values, column_of
 from streamweave_lab.operators.rolling.min_rows import checked_min_rows, counters_of, row_maker
-from streamweave_lab.operators.values.copies import returns_copy
-from streamweave_lab.operators.values.restoring import own_state, used_up
+from streamweave_lab.operators.rolling.recent_rows import FrameFunctions, RollingRows, Values, column_of
 from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 from streamweave_lab.operators.windows.folds.reads import goes_by_arrival, ranks_items, reads_of
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
 from streamweave_lab.operators.windows.folds.several import checked_aggregates
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold
-from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays, WaitingColumns

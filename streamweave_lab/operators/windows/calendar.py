@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Literal, Self
 
-from streamweave_lab.operators.values.exact_time import DAY
+from streamweave_lab.helpers.showing import show
+from streamweave_lab.operators.exact_time import DAY
 from streamweave_lab.operators.windows.sizes import Tumbling
-from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
     from datetime import tzinfo

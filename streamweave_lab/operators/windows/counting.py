@@ -30,10 +30,10 @@ from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.state_views import StateView
+from streamweave_lab.operators.deep_copies.restoring import own_converted
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
-from streamweave_lab.operators.values.restoring import own_converted
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.window_state import DuePane, WindowOptions, WindowState, free, loader, touching
 

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Sequence
 from math import inf
 from typing import Any
 
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.operators.keyed.dealing import Deal
 
 _Share = tuple[int, dict[Any, Any]]

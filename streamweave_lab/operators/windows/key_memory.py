@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from math import inf
 from typing import Any, ClassVar
 
+from streamweave_lab.operators.deep_copies.restoring import own_dict
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.table import KeyedTable
-from streamweave_lab.operators.values.restoring import own_dict
 
 
 class KeyMemory(ABC):

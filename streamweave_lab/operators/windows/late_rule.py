@@ -16,7 +16,7 @@ from functools import cached_property
 from typing import Any
 
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.values.exact_time import plus
+from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.windows.sizes import Session, Sliding, Tumbling
 
 

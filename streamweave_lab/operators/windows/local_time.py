@@ -15,8 +15,8 @@ from bisect import bisect_left
 from datetime import UTC, date, timedelta, tzinfo
 from math import floor
 
-from streamweave_lab.clock import UTC_EPOCH
 from streamweave_lab.graph.checks.zones import find_zone
+from streamweave_lab.helpers.clock import UTC_EPOCH
 
 _HOUR, _DAY = 3600, 86_400
 _FIRST, _LAST = -62_000_000_000, 253_000_000_000

@@ -31,10 +31,10 @@ from typing import Any
 from streamweave_lab.graph.batch import BehindTime
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.contents.state_views import StateView
+from streamweave_lab.operators.exact_time import Grid, common, last_instant
 from streamweave_lab.operators.function_base import check_key
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
-from streamweave_lab.operators.values.exact_time import Grid, common, last_instant
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.on_columns.packed_keys import PackedView
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling

@@ -18,7 +18,7 @@ from math import inf
 from typing import Any
 
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.values.copies import at_once, copying_state
+from streamweave_lab.operators.deep_copies.copies import at_once, copying_state
 from streamweave_lab.operators.windows.folds.folds import count
 from streamweave_lab.operators.windows.folds.several import combined, rearranging
 from streamweave_lab.operators.windows.sessions.folds import session_rearranging

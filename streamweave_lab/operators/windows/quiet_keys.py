@@ -14,8 +14,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from math import inf, isfinite
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.operators.exact_time import last_instant, plus
 from streamweave_lab.operators.reduce import Accumulators
-from streamweave_lab.operators.values.exact_time import last_instant, plus
 from streamweave_lab.operators.windows.key_memory import KeyMemory
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
 

@@ -20,11 +20,11 @@ from functools import cached_property
 from numbers import Real
 from typing import TYPE_CHECKING, Any, Self, get_args, overload
 
-from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.graph.fields.no_values import NoValue
-from streamweave_lab.operators.values.exact_time import DAY, DailyMarks, Grid, common, exact
+from streamweave_lab.helpers.durations import Duration, as_seconds
+from streamweave_lab.helpers.showing import show
+from streamweave_lab.operators.exact_time import DAY, DailyMarks, Grid, common, exact
 from streamweave_lab.operators.windows.shifted_grid import ShiftedGrid
-from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
     from datetime import timedelta, tzinfo

@@ -25,7 +25,6 @@ from typing import Any, Literal, cast, overload
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.graph.checks.versions.declared import SendsVersions, Versions
@@ -36,15 +35,17 @@ from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, Out
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.showing import instant, show
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.state_views import StateView
+from streamweave_lab.operators.deep_copies.copies import copy_state, returns_copy
+from streamweave_lab.operators.deep_copies.restoring import own_state
+from streamweave_lab.operators.exact_time import last_instant
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, dealt_ages
 from streamweave_lab.operators.keyed.table import StateTable
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.values.copies import copy_state, returns_copy
-from streamweave_lab.operators.values.exact_time import last_instant
-from streamweave_lab.operators.values.restoring import own_state
 from streamweave_lab.operators.windows.arrival_order import ArrivalOrder
 from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.counting import CountingState
@@ -82,7 +83,6 @@ from streamweave_lab.operators.windows.sliding import MANY_WINDOWS, SlidingState
 from streamweave_lab.operators.windows.split_results import warn_of_split_result
 from streamweave_lab.operators.windows.tumbling import TumblingState
 from streamweave_lab.operators.windows.window_state import Pane, WindowOptions, WindowState
-from streamweave_lab.showing import instant, show
 
 # The key, the value of a fold, and the item. The bound and default let type checkers accept lambdas without types.
 K = TypeVar("K", bound=Any, default=Any)

@@ -32,14 +32,14 @@ from streamweave_lab.operators.combining.holding import PAUSE, do_in_turns
 from streamweave_lab.operators.contents.facts import Held, Items
 from streamweave_lab.operators.contents.so_far import so_far
 from streamweave_lab.operators.contents.state_views import StateView
+from streamweave_lab.operators.deep_copies.copies import copy_state
+from streamweave_lab.operators.deep_copies.restoring import own_converted
+from streamweave_lab.operators.deep_copies.sent_copies import SentCopies
+from streamweave_lab.operators.exact_time import last_instant, plus
 from streamweave_lab.operators.function_base import check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
-from streamweave_lab.operators.values.copies import copy_state
-from streamweave_lab.operators.values.exact_time import last_instant, plus
-from streamweave_lab.operators.values.restoring import own_converted
-from streamweave_lab.operators.values.sent_copies import SentCopies
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.folds.several import HasAggregates

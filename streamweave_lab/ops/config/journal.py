@@ -27,8 +27,8 @@ from streamweave_lab.config.diff import Change
 from streamweave_lab.config.history import OUTCOMES, Version
 from streamweave_lab.config.text import reason_of
 from streamweave_lab.errors import StateError
-from streamweave_lab.installation import VERSION
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.installation import VERSION
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.system_files import is_file_at, lock, move_own_file, sync_folder
 
 if TYPE_CHECKING:

@@ -15,8 +15,8 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
 
-from streamweave_lab.clock import Clock
 from streamweave_lab.config.sources import names_set_in
+from streamweave_lab.helpers.clock import Clock
 
 SETTLE_SECONDS = 1.0
 """Seconds for which a file must not have changed before it is read."""

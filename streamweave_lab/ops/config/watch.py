@@ -16,12 +16,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
-from streamweave_lab.actor import acting
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import as_json, files_of
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import ConfigError, IllegalMoveError
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.actor import acting
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.extras import needing
 from streamweave_lab.ops.config.settled_files import (
     SETTLE_SECONDS,
     Contents,

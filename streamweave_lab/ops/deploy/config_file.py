@@ -21,7 +21,7 @@ from streamweave_lab.config.secrets import secrets_in
 from streamweave_lab.config.sources import parse_file, variable_of
 from streamweave_lab.config.text import read_text
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.masking.undeclared_secrets import HARMLESS, holds_secret, is_secret_name
+from streamweave_lab.helpers.masking.undeclared_secrets import HARMLESS, holds_secret, is_secret_name
 
 
 @dataclass(frozen=True)

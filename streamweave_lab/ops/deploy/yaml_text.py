@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 with needing("streamweave-lab deploy", "cli"):
     import yaml

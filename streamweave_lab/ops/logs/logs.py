@@ -19,12 +19,14 @@ from contextlib import suppress
 from threading import Lock
 from typing import Self
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.events.event_log import observe_all
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.platforms.hosts import in_kernel
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.ops.logs.journal import for_journal
 from streamweave_lab.ops.logs.records import PROFILES, RepeatLimiter, WaitingEvent, current_trace, fields
 from streamweave_lab.ops.logs.settings import (
@@ -38,8 +40,6 @@ from streamweave_lab.ops.logs.settings import (
 )
 from streamweave_lab.ops.logs.sinks import Sink, Stream, open_sink
 from streamweave_lab.ops.logs.writer import ROOM, LogWriter
-from streamweave_lab.platforms.hosts import in_kernel
-from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import EventStatus
 
 _RANK_BY_LEVEL = {level: rank for rank, level in enumerate((*LEVELS, "off"))}

@@ -21,11 +21,11 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.errors import AwayError, GapError, ServerError
 from streamweave_lab.graph.items.redaction import QUOTE_NO_ITEM, without_quotes
-from streamweave_lab.installation import PACKAGE_FOLDER
+from streamweave_lab.helpers.installation import PACKAGE_FOLDER
+from streamweave_lab.helpers.tracebacks.own_line import frames_in
 from streamweave_lab.ops.identity import instance_id, resource, service_name
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.signals.rules import BROKEN_RULE
-from streamweave_lab.tracebacks.own_line import frames_in
 
 WITH_ITEMS = "its text may quote an item; to see it, log with items, as STREAMWEAVE_LOG=info,items"
 """The hint that follows the message of a failed node whose error text was removed."""

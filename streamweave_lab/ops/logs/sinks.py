@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
+from streamweave_lab.helpers.showing import printable
 from streamweave_lab.ops.logs.journal import for_journal
-from streamweave_lab.showing import printable
 from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.system_files import is_file_at
 

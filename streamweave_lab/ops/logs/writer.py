@@ -12,9 +12,9 @@ from collections.abc import Callable
 from queue import Empty, Full, Queue
 from typing import Generic, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.ops.logs.sinks import write_to_stderr
-from streamweave_lab.showing import how_many
 
 # Not logging.handlers.QueueListener: it has no limit for a stuck sink, and cannot say which lines are missing.
 

@@ -18,10 +18,10 @@ from types import TracebackType
 from typing import Any, Self
 from weakref import WeakSet
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.base_run import BaseRun
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.extras import needing
 from streamweave_lab.ops.identity import instance_id
 from streamweave_lab.ops.metrics.series_limit import FOLDED, Series, measured, port_limit, report_folded
 from streamweave_lab.status.ending import ENDED

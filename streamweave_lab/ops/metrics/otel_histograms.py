@@ -16,7 +16,7 @@ from opentelemetry.sdk.metrics.export import (
 )
 from opentelemetry.sdk.util.instrumentation import InstrumentationScope
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.ops.metrics.buckets import EXPORTED_BOUNDS, bucket_counts
 from streamweave_lab.ops.metrics.series_limit import Series
 from streamweave_lab.status.metrics import FAMILIES, Family, Labels

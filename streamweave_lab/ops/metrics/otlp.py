@@ -27,10 +27,10 @@ from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExp
 from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import ExportMetricsServiceResponse
 from opentelemetry.sdk.metrics.export import MetricExportResult, MetricsData
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.http_rules import retry_after
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import how_many
 
 # --- Where to send ---
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from streamweave_lab.runbooks.brokered_shop import start_with_broker
 from streamweave_lab.runbooks.confirming import examine
-from streamweave_lab.runbooks.diagnosis import Cause
+from streamweave_lab.runbooks.diagnose import Cause
 from streamweave_lab.runbooks.drill import FireDrill
 from streamweave_lab.runbooks.waiting import wait_until
 

@@ -21,8 +21,8 @@ from typing import Any
 import msgspec
 
 from streamweave_lab.errors import StateError, user_failure
-from streamweave_lab.installation import VERSION, upgrade_advice
-from streamweave_lab.showing import show_error, show_text
+from streamweave_lab.helpers.installation import VERSION, upgrade_advice
+from streamweave_lab.helpers.showing import show_error, show_text
 from streamweave_lab.state.class_names import lasting_name, today_name
 from streamweave_lab.state.codec.objects import KINDS_OF_FORMAT_2, ExtensionType, NotStorableError, path_to
 from streamweave_lab.state.codec.values import ValueReader, ValueWriter, encoder

@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.table_form import Form, in_form
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.state.codec.codec import decode, encode
 from streamweave_lab.state.codec.sharing import SharedKeys, with_shared_parts
 from streamweave_lab.state.spool import SpoolSpan

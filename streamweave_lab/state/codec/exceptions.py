@@ -23,8 +23,8 @@ from typing import Any, cast
 from pydantic_core import PydanticCustomError, ValidationError
 
 from streamweave_lab.errors import NoSuchFieldError, StreamweaveError, user_failure
-from streamweave_lab.masking.undeclared_secrets import TELLING_WORDS
-from streamweave_lab.showing import show_text
+from streamweave_lab.helpers.masking.undeclared_secrets import TELLING_WORDS
+from streamweave_lab.helpers.showing import show_text
 from streamweave_lab.state.class_names import first_name
 
 WritePart = Callable[[Any, bool], tuple[bytes, set[str]]]

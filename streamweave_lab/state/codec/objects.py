@@ -29,8 +29,8 @@ from pydantic_core import PydanticUndefined
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.fields import built_class
-from streamweave_lab.installation import install_command
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.installation import install_command
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.class_names import first_name, today_name
 from streamweave_lab.state.codec.arrays import build_numpy, build_pandas, split_numpy, split_pandas
 from streamweave_lab.state.codec.exceptions import newest_class, split_error

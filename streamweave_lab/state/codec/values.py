@@ -27,7 +27,7 @@ from msgspec.msgpack import Decoder, Encoder, Ext
 from pydantic_core import TzInfo
 
 from streamweave_lab.graph.batch import BehindTime
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.codec.exceptions import restored, storable
 from streamweave_lab.state.codec.objects import (
     Builder,

@@ -20,9 +20,9 @@ from pathlib import Path, PurePosixPath
 from typing import Any, Protocol, cast
 from uuid import uuid4
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.extras import needing
-from streamweave_lab.platforms import is_other_user
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.platforms import is_other_user
 from streamweave_lab.state.system_files import as_private_as_folder, patiently, sync_file, sync_folder
 
 STALE = 3600.0

@@ -26,7 +26,7 @@ from uuid import uuid4
 from weakref import WeakSet, finalize
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.platforms import hard_link
+from streamweave_lab.helpers.platforms import hard_link
 from streamweave_lab.state.file_errors import DAMAGE_REMEDY, is_outage, store_error
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import checksum, newer_format_text

@@ -20,8 +20,8 @@ from dataclasses import replace
 from threading import Event, Lock, Thread
 from weakref import ref
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StoreHeldError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.lease import Lease, LeaseOwner, Write, is_recent, process_identity
 from streamweave_lab.state.store import Checkpoint, Info
 from streamweave_lab.state.stores.folder_files import RemoteFiles

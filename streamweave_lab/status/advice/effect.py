@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Literal, Protocol
 
-from streamweave_lab.showing import printable
+from streamweave_lab.helpers.showing import printable
 from streamweave_lab.status.document import NodeStatus, Status
 
 Verdict = Literal["measuring", "cured", "moved", "better", "did not help", "worse", "unknown"]

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from streamweave_lab.config.tuning import section_among
-from streamweave_lab.showing import printable
+from streamweave_lab.helpers.showing import printable
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.lateness.answer import number_text
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf
 
-from streamweave_lab.showing import duration, show
+from streamweave_lab.helpers.showing import duration, show
 from streamweave_lab.status.advice.effect import InterimResult, frontier_of
 from streamweave_lab.status.advice.offer import Advice, offer
 from streamweave_lab.status.document import NodeStatus, Status

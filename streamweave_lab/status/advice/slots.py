@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf, sqrt
 
-from streamweave_lab.grouping import grouped
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.advice.effect import InterimResult, items_taken
 from streamweave_lab.status.advice.offer import Advice, offer
 from streamweave_lab.status.diagnosis.causes import trouble_of

@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.extras import needing
-from streamweave_lab.platforms.hosts import styled
-from streamweave_lab.showing import cut_to, did_you_mean, html_table, some_of, text_table
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.platforms.hosts import styled
+from streamweave_lab.helpers.showing import cut_to, did_you_mean, html_table, some_of, text_table
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -11,7 +11,7 @@ from decimal import ROUND_CEILING, ROUND_FLOOR, Context
 from math import ceil, floor
 from typing import NamedTuple
 
-from streamweave_lab.masking.hiding import MASK
+from streamweave_lab.helpers.masking.hiding import MASK
 from streamweave_lab.status.data.changes import FEWEST_ITEMS, is_time
 from streamweave_lab.status.data.description import NUMERIC_TEXT, Description, FieldDescription
 

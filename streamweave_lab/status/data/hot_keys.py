@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from streamweave_lab.platforms.hosts import styled
-from streamweave_lab.showing import html_table, text_table
+from streamweave_lab.helpers.platforms.hosts import styled
+from streamweave_lab.helpers.showing import html_table, text_table
 from streamweave_lab.status.data.description import share_text
 
 

@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Container, Sequence
 from typing import NamedTuple
 
-from streamweave_lab.grouping import grouped
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import how_many
 
 # Thresholds for shares of time or of slots.
 _ALWAYS = 0.9

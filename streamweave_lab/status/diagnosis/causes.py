@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from streamweave_lab.showing import duration, how_many, instant
+from streamweave_lab.helpers.showing import duration, how_many, instant
 from streamweave_lab.status.condition import Condition, reasons_of
 from streamweave_lab.status.diagnosis.standstill import makes_watermarks
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Literal
 
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.condition import Condition, reasons_of
 from streamweave_lab.status.diagnosis.causes import bottleneck_cause, trouble_of
 from streamweave_lab.status.diagnosis.in_flight import waiting_in

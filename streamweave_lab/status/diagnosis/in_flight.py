@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from streamweave_lab.showing import duration, how_many
+from streamweave_lab.helpers.showing import duration, how_many
 from streamweave_lab.status.document import Status, WorkAhead
 from streamweave_lab.status.text.summary import BARRIER_NAMES
 

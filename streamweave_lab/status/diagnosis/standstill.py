@@ -14,8 +14,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.showing import duration, instant
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import duration, instant
 from streamweave_lab.status.document import HoldingSplit, NodeStatus, Standstill
 
 SILENT_SECONDS = 2.0

@@ -16,7 +16,7 @@ from contextlib import suppress
 from typing import Any
 from weakref import WeakKeyDictionary, ref
 
-from streamweave_lab.showing import printable
+from streamweave_lab.helpers.showing import printable
 from streamweave_lab.status.ending import failure_text
 from streamweave_lab.status.losses import Loss, advice_of, with_advice
 

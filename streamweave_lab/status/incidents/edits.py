@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from streamweave_lab.showing import cut_to
+from streamweave_lab.helpers.showing import cut_to
 from streamweave_lab.status.incidents.incident import Edit
 from streamweave_lab.status.incidents.symptom import Symptom
 from streamweave_lab.status.signals.look import StatusLook

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from streamweave_lab.graph.walks import time_origins
-from streamweave_lab.grouping import grouped
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.status.diagnosis.standstill import LOSING, makes_watermarks
 from streamweave_lab.status.document import NodeStatus, SplitsStatus, SplitStatus
 from streamweave_lab.status.incidents.gaps import Gap

@@ -11,7 +11,7 @@ from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.graph.facts import Facts
-from streamweave_lab.showing import raised_where, show
+from streamweave_lab.helpers.showing import raised_where, show
 from streamweave_lab.status.document import NodeStatus
 from streamweave_lab.status.incidents.levels import GrowthSample, Level, LevelShift
 from streamweave_lab.status.incidents.memory import Memory

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from math import inf
 
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.incidents.edits import RecentEdits
 from streamweave_lab.status.incidents.incident import CHANGE, TROUBLE, Edit, IncidentStatus, Mute

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.catalogue.events import EVENTS
 from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.diagnosis.causes import trouble_of

@@ -5,7 +5,7 @@ Most of these are only suspects. A run at full speed always has a bottleneck, wh
 
 from __future__ import annotations
 
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
 from streamweave_lab.status.document import NodeStatus
 from streamweave_lab.status.incidents.present import STALL_SECONDS

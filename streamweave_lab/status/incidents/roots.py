@@ -10,7 +10,7 @@ from functools import partial
 from math import inf
 from typing import NamedTuple
 
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.status.incidents.symptom import RANKS, Symptom
 from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.retained_logs import LOG

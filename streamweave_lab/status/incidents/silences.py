@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from math import inf
 
-from streamweave_lab.grouping import grouped
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.status.document import EdgeStatus, NodeStatus
 from streamweave_lab.status.incidents.flows import volume_text
 from streamweave_lab.status.incidents.gaps import Gap

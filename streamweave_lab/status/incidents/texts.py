@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from streamweave_lab.platforms.hosts import styled
-from streamweave_lab.showing import duration, how_many, html_table, instant, printable_line, some_of, text_table
+from streamweave_lab.helpers.platforms.hosts import styled
+from streamweave_lab.helpers.showing import duration, how_many, html_table, instant, printable_line, some_of, text_table
 from streamweave_lab.status.incidents.incident import IncidentStatus, Mute
 
 

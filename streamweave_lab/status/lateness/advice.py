@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lateness.answer import LagChoice, Lateness, duration_text, number_text, percent_text
 from streamweave_lab.status.lateness.figures import STEPS, LateFigures, steps_by_source

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from html import escape
 from math import ceil, floor
 
-from streamweave_lab.platforms.hosts import styled
-from streamweave_lab.showing import instant, printable, printable_line
+from streamweave_lab.helpers.platforms.hosts import styled
+from streamweave_lab.helpers.showing import instant, printable, printable_line
 from streamweave_lab.status.lateness.figures import LateItem
 
 _UNITS = (("year", 365 * 86_400), ("day", 86_400), ("hour", 3600), ("minute", 60), ("second", 1))

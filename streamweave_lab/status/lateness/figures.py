@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from streamweave_lab.grouping import totals
+from streamweave_lab.helpers.grouping import totals
 
 _MINUTE = 60
 _HOUR = 3600

@@ -20,7 +20,7 @@ from streamweave_lab.graph.facts import declared_traits, facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, role_of
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.status.condition import Condition, readiness, reason, reasons_of
 from streamweave_lab.status.counters import COUNTERS, DECLARED, OF_ALL_NODES, sum_counts
 from streamweave_lab.status.delivery import deliveries, weakest

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.condition import Condition, reason
 from streamweave_lab.status.diagnosis.causes import Explanation
 from streamweave_lab.status.document import ClusterStatus, HotShard, ShardStatus, Status

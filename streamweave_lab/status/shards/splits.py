@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from math import inf
 
 from streamweave_lab.graph.split_facts import MOST_LISTED, SplitState
-from streamweave_lab.showing import how_many, show
+from streamweave_lab.helpers.showing import how_many, show
 from streamweave_lab.status.counters import sum_counts
 from streamweave_lab.status.document import HoldingSplit, SplitsStatus, SplitStatus, Status
 from streamweave_lab.status.lag import limited

@@ -9,11 +9,11 @@ from __future__ import annotations
 from math import isfinite
 
 from streamweave_lab.graph.walks import edges_with_times_of, sources_before
-from streamweave_lab.showing import DATES_BEGIN, DATES_END
+from streamweave_lab.helpers.showing import DATES_BEGIN, DATES_END
 from streamweave_lab.status.document import NodeStatus, Status
-from streamweave_lab.status.signals.course import SteadyGrowth
 from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.overview import time_text
+from streamweave_lab.status.signals.time_series import SteadyGrowth
 
 _HISTORY_SECONDS = 86_400.0
 """A source whose items were older than this when a trend began replays history."""

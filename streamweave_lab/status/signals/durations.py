@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from math import sqrt
 
-from streamweave_lab.grouping import totals
+from streamweave_lab.helpers.grouping import totals
 
 _STEPS = (1, 1.25, 1.6, 2, 2.5, 3.15, 4, 5, 6.3, 8)
 BOUNDS = tuple(float(f"{step}e{power}") for power in range(-9, 7) for step in _STEPS)

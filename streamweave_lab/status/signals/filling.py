@@ -10,13 +10,13 @@ from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.graph.facts import declared_facts
-from streamweave_lab.showing import byte_size
+from streamweave_lab.helpers.showing import byte_size
 from streamweave_lab.status.document import NodeStatus, Status
-from streamweave_lab.status.signals.course import SteadyGrowth
 from streamweave_lab.status.signals.figures import Limit
 from streamweave_lab.status.signals.look import StatusLook
 from streamweave_lab.status.signals.overview import amount_text, time_text
 from streamweave_lab.status.signals.retained_logs import FULL_RATIO, LOG, is_large, log_sentence
+from streamweave_lab.status.signals.time_series import SteadyGrowth
 
 _HOUR = 3600
 _NEAR = 5

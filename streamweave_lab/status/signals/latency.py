@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.signals.durations import Durations
 

@@ -15,7 +15,7 @@ from streamweave_lab.graph.walks import edges_after
 from streamweave_lab.status.document import EventStatus, NodeStatus, Status
 from streamweave_lab.status.incidents.habits import Habits
 from streamweave_lab.status.incidents.symptom import Symptom
-from streamweave_lab.status.signals.course import SteadyGrowth, TimeSeries
+from streamweave_lab.status.signals.time_series import SteadyGrowth, TimeSeries
 
 Subject = tuple[str, str | None]
 """The name of a figure, limit or cause, and its node."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from streamweave_lab.showing import byte_size, how_many
+from streamweave_lab.helpers.showing import byte_size, how_many
 from streamweave_lab.status.document import CheckpointStatus, NodeStatus, Status
 from streamweave_lab.status.signals.figures import Limit
 

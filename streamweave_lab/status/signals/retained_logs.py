@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from streamweave_lab.showing import byte_size
+from streamweave_lab.helpers.showing import byte_size
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.signals.figures import Limit
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from streamweave_lab.graph.values.shares import allowance, is_clearly_below, shortfall_text
-from streamweave_lab.showing import cut_to, how_many
+from streamweave_lab.helpers.showing import cut_to, how_many
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.incidents.symptom import Symptom
 from streamweave_lab.status.signals.figures import Finding

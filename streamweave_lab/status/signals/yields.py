@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from streamweave_lab.graph.facts import Facts, declared_facts
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.document import EventStatus, NodeStatus, Status
 from streamweave_lab.status.signals.look import StatusLook
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from streamweave_lab.showing import byte_size, how_many
+from streamweave_lab.helpers.showing import byte_size, how_many
 from streamweave_lab.status.counters import DECLARED, OF_ALL_NODES, NodeCounter
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from streamweave_lab.showing import how_many, printable
+from streamweave_lab.helpers.showing import how_many, printable
 from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.incidents.texts import label_of, steady_line_of
 from streamweave_lab.status.losses import losses_text

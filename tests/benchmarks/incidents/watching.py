@@ -15,15 +15,15 @@ from typing import Any, TypeVar
 from unittest.mock import patch
 
 import streamweave_lab as sw
-from streamweave_lab.clock import SYSTEM_CLOCK, SystemClock
 from streamweave_lab.connector_base.splits import source as split_source
 from streamweave_lab.engine.checkpoints import commit_calls
 from streamweave_lab.engine.core.watchers import state_size
 from streamweave_lab.engine.readings import read_limits
 from streamweave_lab.engine.starting import virtual_time
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK, SystemClock
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.status.incidents.incident import IncidentStatus
 from streamweave_lab.testing.loop import run_virtual
-from streamweave_lab.threads import outcome_of
 from tests.benchmarks.incidents.graphs import GRAPHS
 from tests.benchmarks.incidents.kit import Kit
 from tests.benchmarks.incidents.world import SLOW_STORE, World

@@ -6,8 +6,8 @@ import asyncio
 import time
 from collections.abc import Sequence
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.readings.build_status import build_status
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from tests.benchmarks.incidents.days import Days
 from tests.benchmarks.incidents.watching import DAY, HOUR, MONDAY, Seen, Watch, draw, in_virtual_time, say, store_in
 from tests.benchmarks.incidents.world import World

@@ -9,7 +9,7 @@ from random import Random
 from typing import Any
 
 import streamweave_lab as sw
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 Row = dict[str, Any]
 

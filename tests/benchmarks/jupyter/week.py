@@ -17,9 +17,9 @@ from random import Random
 from typing import Any, NamedTuple
 
 import streamweave_lab as sw
-from streamweave_lab.actor import acting
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.events.recording import RECORD_BYTES
+from streamweave_lab.helpers.actor import acting
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.jupyter.console import Console
 from streamweave_lab.recording.recorder import BEHIND_SECONDS, Recorder
 from tests.benchmarks.incidents.watching import DAY, HOUR, in_virtual_time, say

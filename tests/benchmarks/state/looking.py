@@ -10,7 +10,7 @@ from time import process_time
 from typing import Any
 
 import streamweave_lab as sw
-from streamweave_lab.tables.rows import Query, read_page
+from streamweave_lab.tables_and_charts.rows import Query, read_page
 from tests.benchmarks.report import Result, alone, answer, sized, told
 from tests.waiting import until
 

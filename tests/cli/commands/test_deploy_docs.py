@@ -9,7 +9,7 @@ import pytest
 
 from streamweave_lab.cli.main import main
 from streamweave_lab.runbooks.catalog import NOTEBOOK_OF
-from streamweave_lab.runbooks.diagnosis import Cause
+from streamweave_lab.runbooks.diagnose import Cause
 from streamweave_lab.status.catalogue.table import ALERTS
 from tests.promises.test_links import heading_anchors
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from streamweave_lab.installation import VERSION
+from streamweave_lab.helpers.installation import VERSION
 from tests.cli.conftest import Start
 from tests.messages import mentions, wording
 from tests.waiting import wait_until

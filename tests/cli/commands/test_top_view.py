@@ -11,7 +11,7 @@ from streamweave_lab.cli.commands.top.cells import fill_bar, percent, rate, time
 from streamweave_lab.cli.commands.top.header import header
 from streamweave_lab.cli.commands.top.rates import RatedStatus
 from streamweave_lab.cli.commands.top.view import frame, most_urgent, share_lines
-from streamweave_lab.showing import duration, printable_line
+from streamweave_lab.helpers.showing import duration, printable_line
 from streamweave_lab.status.document import CheckpointStatus
 from tests.messages import mentions, wording
 from tests.ops.metrics.signals import with_signals

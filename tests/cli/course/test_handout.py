@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from streamweave_lab.cli.course.handout import has_tag, install_cell, lessons, write_handout
 from streamweave_lab.cli.main import main
-from streamweave_lab.installation import VERSION
+from streamweave_lab.helpers.installation import VERSION
 
 SITE = "https://example.org/course"
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.runbooks.diagnosis import Cause, Sight, judge
-from streamweave_lab.runbooks.diagnosis.gathering import with_store
+from streamweave_lab.runbooks.diagnose import Cause, Observations, judge
+from streamweave_lab.runbooks.diagnose.gathering import with_store
 from streamweave_lab.runbooks.endings import last_ending
 from tests.cli.conftest import Start
 from tests.waiting import wait_until
@@ -108,10 +108,10 @@ def verdicts(here: Path) -> list[tuple[str, Cause]]:
     """Return the verdict and the cause from the log alone, from the store alone, and from both."""
     log, record = (here / "log").read_text(), sw.read_record(here / "state.db")
     now = record.ends[-1].heard_at + 1
-    logged = Sight(now, log=log, obstacle="silence", address_problem="nothing answers")
+    logged = Observations(now, log=log, obstacle="silence", address_problem="nothing answers")
     return [
         (last_ending(log, has_ended=True).kind, judge(logged).cause),
-        (last_ending("", record=record).kind, judge(with_store(Sight(now), str(here / "state.db"), None)).cause),
+        (last_ending("", record=record).kind, judge(with_store(Observations(now), str(here / "state.db"), None)).cause),
         (
             last_ending(log, has_ended=True, record=record).kind,
             judge(with_store(logged, str(here / "state.db"), None)).cause,

@@ -22,7 +22,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cli.service.signals import handle_signals
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from tests.cli.conftest import Start
 from tests.waiting import until, wait_until
 

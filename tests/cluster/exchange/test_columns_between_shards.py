@@ -24,7 +24,7 @@ from streamweave_lab.connectors import CSV, Parquet
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.state.codec import codec
 from tests.cluster.forked import forked_workers
-from tests.cluster.moving.stages import Journey, Stage
+from tests.cluster.resuming.moving.stages import Journey, Stage
 from tests.promises.write_blocks import in_this_process
 from tests.stored_blocks import blocks_through_bytes
 from tests.waiting import until

@@ -197,7 +197,7 @@ def test_one_file_and_a_topic_do_not_warn(folder):
 
 
 def test_the_cell_the_console_and_explain_show_the_warning(folder, monkeypatch, capsys):
-    monkeypatch.setattr("streamweave_lab.engine.resuming.describe_changes.in_kernel", lambda: True)
+    monkeypatch.setattr("streamweave_lab.engine.resuming.edits.describe_changes.in_kernel", lambda: True)
     run, _ = on_shards(job(folder, sw.Map("same", dict), latest()))
     sentence = run.spread.advice()["out"]
     assert summary_message(summary_of(run.status()))["disorder"] == [sentence]

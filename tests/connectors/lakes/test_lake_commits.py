@@ -8,12 +8,12 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.cluster import dask
 from streamweave_lab.connectors.files.write.staged import stage
 from streamweave_lab.connectors.lakes.delta_target import DeltaTarget
 from streamweave_lab.connectors.lakes.iceberg_target import IcebergTarget
 from streamweave_lab.errors import AwayError, RunFailedError, StateError
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.testing.between_runs import _Numbers
 from streamweave_lab.testing.loop import run_virtual
 from tests.connectors.lakes.outputs import DeltaOutput

@@ -5,9 +5,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from streamweave_lab import END, Collect, Graph, Wait
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connectors import HostMetrics, HostReading
 from streamweave_lab.errors import GraphError, MissingExtraError
+from streamweave_lab.helpers.clock import VirtualClock
 from tests.messages import wording
 
 

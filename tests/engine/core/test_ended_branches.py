@@ -6,7 +6,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.testing.loop import run_virtual
-from tests.cluster.moving.stages import Journey, Stage
+from tests.cluster.resuming.moving.stages import Journey, Stage
 from tests.engine.holders import HOLDERS, fails_once, number_of, rows
 from tests.ledger import Ledger, To, numbered, numbers_in
 

@@ -9,8 +9,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import SqliteStore
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.engine.event_loop import SLICE_SECONDS
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.testing.loop import run_virtual
 

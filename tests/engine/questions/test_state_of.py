@@ -24,7 +24,7 @@ from streamweave_lab.http.client.remote_run import attach
 from streamweave_lab.operators.contents import slices, survey
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.status.node_contents import NodeContents
-from streamweave_lab.tables.rows import Query, read_page
+from streamweave_lab.tables_and_charts.rows import Query, read_page
 from tests.http.helpers import NO_TLS, TOKEN
 
 READINGS = [

@@ -9,7 +9,7 @@ from pydantic import SecretStr
 
 from streamweave_lab import Collect, Config, Count, Graph, KeyedStep, Map, Replay
 from streamweave_lab.engine.questions.tap import TappedPort
-from streamweave_lab.showing import LONGEST
+from streamweave_lab.helpers.showing import LONGEST
 from streamweave_lab.testing import Witness
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.readings.test_truth import Ticking

@@ -17,14 +17,14 @@ from pydantic import SecretStr, Strict, model_validator
 import streamweave_lab as sw
 from streamweave_lab.config.model import NoSettings
 from streamweave_lab.engine.reconfigure.lasting import CarriedConfig
-from streamweave_lab.engine.replacing.hand_over import HandOver
-from streamweave_lab.engine.replacing.replace_run import NotKnownYetError, Replacing
-from streamweave_lab.engine.resuming import describe_changes
+from streamweave_lab.engine.resuming.edits import describe_changes
+from streamweave_lab.engine.resuming.replacing.hand_over import HandOver
+from streamweave_lab.engine.resuming.replacing.replace_run import NotKnownYetError, Replacing
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.ops.config.journal import Journal
 from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.testing.loop import run_virtual
-from tests.engine.replacing.test_hand_over import said
+from tests.engine.resuming.replacing.test_hand_over import said
 
 
 async def slow(n):

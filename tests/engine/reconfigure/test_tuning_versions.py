@@ -245,7 +245,7 @@ async def test_a_setting_that_is_given_to_tune_points_to_configure():
 @in_virtual_time
 async def test_a_cell_is_told_of_a_refused_change_unless_its_author_shows_that(monkeypatch, capsys):
     run = shop().start()
-    monkeypatch.setattr("streamweave_lab.engine.resuming.describe_changes.in_kernel", lambda: True)
+    monkeypatch.setattr("streamweave_lab.engine.resuming.edits.describe_changes.in_kernel", lambda: True)
     await run.tune("tax", concurrency=8)
     with sw.acting("button"):
         await run.tune("tax", concurrency=0)

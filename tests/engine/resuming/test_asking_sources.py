@@ -12,8 +12,8 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connectors.files.read.resharding import redistribute_states
-from streamweave_lab.engine.resuming.asking import ask_rollback_in_place
 from streamweave_lab.engine.resuming.stored_state import WholeState
+from streamweave_lab.engine.resuming.trials.asking import ask_rollback_in_place
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.state.savepoints import write_savepoint
 from streamweave_lab.state.savepoints_offline import restore_savepoint

@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.resuming.changed_nodes import bequeathed, compare_nodes
-from streamweave_lab.engine.resuming.next_edges import next_edges
+from streamweave_lab.engine.resuming.edits.changed_nodes import bequeathed, compare_nodes
+from streamweave_lab.engine.resuming.edits.next_edges import next_edges
+from streamweave_lab.engine.resuming.edits.waiting_items import correction_before_failure, with_waiting_moved
 from streamweave_lab.engine.resuming.stored_state import Head, WholeState
-from streamweave_lab.engine.resuming.waiting_items import correction_before_failure, with_waiting_moved
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.state.store import EncodedState

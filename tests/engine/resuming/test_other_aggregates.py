@@ -15,7 +15,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.core.snapshots.aggregates import edits_of_all, with_todays_aggregates
+from streamweave_lab.engine.core.snapshots.marks.aggregates import edits_of_all, with_todays_aggregates
 from streamweave_lab.engine.resuming.stored_state import decoded_snapshot
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual

@@ -5,10 +5,10 @@ from itertools import count
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core.snapshots.made_with import marks_of
-from streamweave_lab.engine.resuming import shadow
-from streamweave_lab.engine.resuming.rehearsal import difference, rehearse_snapshots
-from streamweave_lab.engine.resuming.shadow import run_shadow
+from streamweave_lab.engine.core.snapshots.marks.made_with import marks_of
+from streamweave_lab.engine.resuming.trials import shadow
+from streamweave_lab.engine.resuming.trials.rehearsal import difference, rehearse_snapshots
+from streamweave_lab.engine.resuming.trials.shadow import run_shadow
 from streamweave_lab.errors import StateError
 from streamweave_lab.launch.resume import rehearse
 from streamweave_lab.state.savepoint_returns import note_return

@@ -25,7 +25,7 @@ from streamweave_lab import (
     Window,
     count,
 )
-from streamweave_lab.engine.resuming.rehearsal import difference
+from streamweave_lab.engine.resuming.trials.rehearsal import difference
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.port import ClosedPath
 from streamweave_lab.launch.resume import rehearse

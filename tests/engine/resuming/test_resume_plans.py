@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core.snapshots.made_with import marks_of
+from streamweave_lab.engine.core.snapshots.marks.made_with import marks_of
 from streamweave_lab.engine.resuming.resume import (
     CheckpointOptions,
     check_same_graph,

@@ -10,10 +10,10 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.config.model import NoSettings
 from streamweave_lab.engine.execution_parts import Resume
-from streamweave_lab.engine.resuming import describe_changes
-from streamweave_lab.engine.resuming.changed_config import config_differs
-from streamweave_lab.engine.resuming.changed_list import other_items
-from streamweave_lab.engine.resuming.describe_changes import (
+from streamweave_lab.engine.resuming.edits import describe_changes
+from streamweave_lab.engine.resuming.edits.changed_config import config_differs
+from streamweave_lab.engine.resuming.edits.changed_list import other_items
+from streamweave_lab.engine.resuming.edits.describe_changes import (
     OLD_RESULTS,
     say_under_the_cell,
     warn_under_the_cell,

@@ -7,10 +7,15 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.connector_base.server import Served, ServerSettings
-from streamweave_lab.engine.resuming import source_trial
 from streamweave_lab.engine.resuming.earlier_runs import show_earlier_runs
-from streamweave_lab.engine.resuming.restore_trial import check_configurable, check_restorable, opened_copy, try_node
-from streamweave_lab.engine.resuming.source_trial import try_source
+from streamweave_lab.engine.resuming.trials import source_trial
+from streamweave_lab.engine.resuming.trials.restore_trial import (
+    check_configurable,
+    check_restorable,
+    opened_copy,
+    try_node,
+)
+from streamweave_lab.engine.resuming.trials.source_trial import try_source
 from streamweave_lab.errors import ConfigError, StateError
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.state.committing import Committing

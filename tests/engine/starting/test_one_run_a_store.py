@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab import AsyncSource, Collect, FolderStore, Graph, Map, Replay, SqliteStore
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import RunFailedError, StoreHeldError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.store import Checkpoint, Info, Store
 from streamweave_lab.state.stores import url_lease as remote_lease
 from streamweave_lab.state.stores.folder_files import RemoteFiles

@@ -9,8 +9,8 @@ from itertools import cycle
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.actor import signal_actor
 from streamweave_lab.errors import UnreachableError
+from streamweave_lab.helpers.actor import signal_actor
 from streamweave_lab.http.client import client, leader, verb_caller
 from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import EventStatus, PartStatus

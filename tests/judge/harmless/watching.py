@@ -25,7 +25,7 @@ from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.errors import RunFailedError, StreamweaveError
 from streamweave_lab.graph.on_columns import InColumns, as_rows
-from streamweave_lab.runbooks.diagnosis import Observations, judge
+from streamweave_lab.runbooks.diagnose import Observations, judge
 from streamweave_lab.status.explain import explain
 from streamweave_lab.testing.loop import run_virtual
 from tests.judge.harmless import own_code

@@ -12,8 +12,8 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.errors import NotRunningError
-from streamweave_lab.tables.charts.plan import PlotArguments
-from streamweave_lab.tables.charts.reading import plan_for
+from streamweave_lab.tables_and_charts.charts.plan import PlotArguments
+from streamweave_lab.tables_and_charts.charts.reading import plan_for
 from tests.jupyter.charts.page import Page, holding
 
 NOON = datetime(2024, 3, 1, 12, tzinfo=UTC)

@@ -9,11 +9,11 @@ import numpy as np
 import pytest
 
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.tables.charts import thinning
-from streamweave_lab.tables.charts.changes import SentMarks
-from streamweave_lab.tables.charts.drawing import Drawing, DrawingMaker
-from streamweave_lab.tables.charts.plan import ChartPlan
-from streamweave_lab.tables.charts.points import Points
+from streamweave_lab.tables_and_charts.charts import thinning
+from streamweave_lab.tables_and_charts.charts.changes import SentMarks
+from streamweave_lab.tables_and_charts.charts.drawing import Drawing, DrawingMaker
+from streamweave_lab.tables_and_charts.charts.plan import ChartPlan
+from streamweave_lab.tables_and_charts.charts.points import Points
 
 MOST = 60
 

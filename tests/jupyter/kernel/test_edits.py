@@ -13,7 +13,7 @@ from IPython.core.interactiveshell import InteractiveShell
 from traitlets.config import Config
 
 import streamweave_lab as sw
-from streamweave_lab.engine.replacing.notebook_edits import watch_cells
+from streamweave_lab.engine.resuming.replacing.notebook_edits import watch_cells
 from streamweave_lab.status.document import Status
 from tests.jupyter.conftest import Kernel
 

@@ -17,19 +17,19 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.engine import registry
+from streamweave_lab.helpers.platforms import hosts, marimo
 from streamweave_lab.jupyter import extension, marimo_kernel
-from streamweave_lab.platforms import hosts, marimo
 from streamweave_lab.testing.loop import run_virtual
 
 PACKAGE = Path(sw.__file__).parent
 HOST = re.compile(r"(IPython|ipykernel|marimo|google\.colab|pyodide_kernel|get_ipython)(\.[\w.]*)?")
 MAY_NAME_A_HOST = {
-    "platforms/hosts.py",
-    "platforms/marimo.py",
+    "helpers/platforms/hosts.py",
+    "helpers/platforms/marimo.py",
     "jupyter/old_kernels.py",  # mends ipykernel itself
     "jupyter/magics.py",  # subclasses IPython's class
     "graph/completion.py",  # returns IPython's classes
-    "extras.py",  # names packages to install
+    "helpers/extras.py",  # names packages to install
     "cli/course/installs.py",  # reads the magics in the text of a cell
 }
 

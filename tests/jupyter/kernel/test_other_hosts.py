@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from streamweave_lab import extras
+from streamweave_lab.helpers import extras
 from tests.jupyter.conftest import Kernel
 
 RUNS = """

@@ -11,7 +11,7 @@ from pydantic import BaseModel, Field, SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.errors import NotRunningError
-from streamweave_lab.tables.rows import Page, Query, read_page
+from streamweave_lab.tables_and_charts.rows import Page, Query, read_page
 
 
 class Named(NamedTuple):

@@ -14,7 +14,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.jupyter.tables import live
 from streamweave_lab.jupyter.tables import widget as sink_widget
-from streamweave_lab.tables.rows import Query
+from streamweave_lab.tables_and_charts.rows import Query
 from tests.waiting import until
 
 

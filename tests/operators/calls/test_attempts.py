@@ -12,9 +12,9 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import GraphError, NotAwaitedError
 from streamweave_lab.graph.facts import declared_facts
+from streamweave_lab.helpers.platforms import NotInBrowserError
 from streamweave_lab.operators.calls.failures import status_of
-from streamweave_lab.operators.values import originals
-from streamweave_lab.platforms import NotInBrowserError
+from streamweave_lab.operators.deep_copies import originals
 from streamweave_lab.testing import Drive
 from tests.operators.calls.services import Service, answered, ended, job, told
 
@@ -199,7 +199,7 @@ def test_an_error_of_the_users_own_is_judged_by_its_cause():
 
 
 def test_a_browser_has_no_threads_and_so_takes_only_async_functions(monkeypatch):
-    monkeypatch.setattr("streamweave_lab.platforms.IN_BROWSER", True)
+    monkeypatch.setattr("streamweave_lab.helpers.platforms.IN_BROWSER", True)
     sw.Call("call", Service().ask)
     with pytest.raises(NotInBrowserError, match="async def"):
         sw.Call("call", str)

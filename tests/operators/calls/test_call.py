@@ -16,8 +16,8 @@ import pandas as pd
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.durations import parse_rate, rate_text
 from streamweave_lab.errors import CallTimeoutError, GraphError, RunFailedError
+from streamweave_lab.helpers.durations import parse_rate, rate_text
 from streamweave_lab.testing import check_logic
 from streamweave_lab.testing.loop import run_virtual
 from tests.operators.calls.services import Service, busy, ended, job, most_within

@@ -3,8 +3,8 @@
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.graph.placement import Placement
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.operators.calls.pace import CallPace
 from streamweave_lab.operators.calls.pacing import pacing_of
 

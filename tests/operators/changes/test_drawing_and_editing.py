@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core.snapshots import views
+from streamweave_lab.engine.core.snapshots.marks import views
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.changes.edges import changes_into
 from tests.engine.repair.shop import virtual

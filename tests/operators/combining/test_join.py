@@ -6,7 +6,7 @@ from hypothesis import given, settings
 import streamweave_lab as sw
 from streamweave_lab import Graph, IntervalJoin, Tumbling, WindowJoin
 from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError
-from streamweave_lab.operators.values.exact_time import last_instant
+from streamweave_lab.operators.exact_time import last_instant
 from streamweave_lab.testing import Drive
 from tests.examples import examples
 from tests.messages import mentions, wording

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from streamweave_lab import IntervalJoin
-from streamweave_lab.operators.values.exact_time import last_instant
+from streamweave_lab.operators.exact_time import last_instant
 from streamweave_lab.testing import Drive
 
 Entry = tuple[str, float]

@@ -4,8 +4,8 @@ from unittest import mock
 
 from streamweave_lab.cluster.plan.keys import group_of, text_of
 from streamweave_lab.engine.core.snapshots import changed_keys as state_log
+from streamweave_lab.operators.deep_copies.copies import at_once
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.values.copies import at_once
 from streamweave_lab.state.store import EncodedState
 
 

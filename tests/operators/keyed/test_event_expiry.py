@@ -10,7 +10,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.errors import GraphError, NoEventTimeError, RunFailedError
 from streamweave_lab.testing import Drive, run_interleaved
-from tests.cluster.moving.stages import Journey, Stage
+from tests.cluster.resuming.moving.stages import Journey, Stage
 from tests.operators.keyed.idle_model import (
     BY_EVENT_TIME,
     LAG,

@@ -20,7 +20,7 @@ from streamweave_lab.jupyter.frames import summary_message
 from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.status.findings import findings
 from streamweave_lab.testing import Drive, check_logic, run_interleaved
-from tests.cluster.moving.stages import Journey, Stage
+from tests.cluster.resuming.moving.stages import Journey, Stage
 from tests.on_shards import warned_of_order
 from tests.operators.keyed.one_at_a_time import (
     InOrder,

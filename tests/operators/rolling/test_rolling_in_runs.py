@@ -9,7 +9,7 @@ import streamweave_lab as sw
 from streamweave_lab.engine import registry
 from streamweave_lab.errors import RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual
-from tests.engine.replacing.test_after_failure import one_after_the_other
+from tests.engine.resuming.replacing.test_after_failure import one_after_the_other
 from tests.operators.rolling.test_rolling import ALL, SUM, by_python, readings
 
 ROWS = readings(120)

@@ -11,7 +11,7 @@ import pyarrow as pa
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.operators.values.exact_time import grid_of
+from streamweave_lab.operators.exact_time import grid_of
 from streamweave_lab.operators.windows.calendar import Calendar, tumbling_from
 
 UNITS = ("day", "week", "month", "quarter", "year")

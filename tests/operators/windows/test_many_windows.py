@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import streamweave_lab as sw
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.engine.event_loop import SLICE_SECONDS
 from streamweave_lab.errors import GraphError
-from streamweave_lab.operators.values.copies import at_once, copying_snapshot
+from streamweave_lab.helpers.clock import VirtualClock
+from streamweave_lab.operators.deep_copies.copies import at_once, copying_snapshot
 from streamweave_lab.operators.windows import sliding
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.sessions import session, session_list

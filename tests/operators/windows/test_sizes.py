@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from streamweave_lab import Counting, ProcessingTime, Session, Sliding, Tumbling
-from streamweave_lab.operators.values.exact_time import last_instant
+from streamweave_lab.operators.exact_time import last_instant
 from tests.messages import wording
 
 INSTANTS = st.floats(min_value=-1e9, max_value=1e9)

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from streamweave_lab.clock import VirtualClock
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.ops.config import settled_files as config_files
 from streamweave_lab.ops.config.settled_files import (
     INCOMPLETE_SETTLE_SECONDS,

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.events.event_log import announce
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.ops.logs import writer as log_writer
 from streamweave_lab.ops.logs.logs import Log, log_to
 from streamweave_lab.ops.logs.sinks import FileSink, open_sink

@@ -13,8 +13,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cli.service.signals import handle_signals
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import RunFailedError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.ops.systemd import RELOAD_ANSWER, notifier_of, notifying
 from tests.messages import mentions, wording
 from tests.ops.systemd.notify_manager import Manager, Message, managing

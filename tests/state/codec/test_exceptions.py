@@ -10,7 +10,7 @@ from types import ModuleType
 import msgspec
 import pytest
 
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.state.codec.codec import decode, decode_pickled, encode, encode_pickled
 from streamweave_lab.state.codec.values import ValueWriter
 from tests.state.real_errors import NAMES, SECRET, real_error, text_of

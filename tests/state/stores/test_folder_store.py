@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab import FolderStore
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state import EncodedState
 from streamweave_lab.testing.store_checks import example
 from tests.messages import mentions, wording

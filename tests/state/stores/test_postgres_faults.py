@@ -18,6 +18,7 @@ import pytest
 
 from streamweave_lab import PostgresStore
 from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.helpers.threads import in_thread
 from streamweave_lab.recording.entries import Segment
 from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.outages import is_locked_or_away, without_waiting
@@ -25,7 +26,6 @@ from streamweave_lab.state.stores.postgres import connection, lookout
 from streamweave_lab.state.stores.postgres import lease as postgres_lease
 from streamweave_lab.state.stores.postgres.session import PostgresSession, UnknownOutcomeError
 from streamweave_lab.testing.store_checks import example
-from streamweave_lab.threads import in_thread
 from tests.postgres import Pooler, Server
 from tests.state.stores.test_pooled_store import HOLDERS, end_holder
 from tests.state.stores.test_postgres_store import epochs

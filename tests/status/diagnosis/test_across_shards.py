@@ -13,7 +13,7 @@ from streamweave_lab.cluster.exchange import Send
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards
 from streamweave_lab.http.client import decoding
-from streamweave_lab.runbooks.diagnosis.symptoms import symptoms_of
+from streamweave_lab.runbooks.diagnose.symptoms import symptoms_of
 from streamweave_lab.status.explain import explain
 from streamweave_lab.status.findings import findings, marks
 from streamweave_lab.testing.loop import run_virtual

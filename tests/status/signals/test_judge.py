@@ -6,8 +6,8 @@ from math import inf
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.status.signals.course import TimeSeries
 from streamweave_lab.status.signals.figures import Limit
+from streamweave_lab.status.signals.time_series import TimeSeries
 from tests.status.signals.looks import TODAY, around, causes, sentence
 
 OLD = {"max_age": 100, "data_age": 200}

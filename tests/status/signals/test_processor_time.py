@@ -9,9 +9,9 @@ from types import SimpleNamespace
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine import loop_monitor
 from streamweave_lab.engine.loop_monitor import STARVATION, LoopMonitor
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.status.diagnosis.bottleneck import STARVED
 from streamweave_lab.status.diagnosis.causes import bottleneck
 from streamweave_lab.status.shards.combined import combine

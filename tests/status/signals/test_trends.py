@@ -21,8 +21,8 @@ from streamweave_lab.engine.readings.build_status import read_summary
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.status.explain import explain
 from streamweave_lab.status.signals.ages import age_of
-from streamweave_lab.status.signals.course import TimeSeries
 from streamweave_lab.status.signals.figures import Limit, ProcessStatus
+from streamweave_lab.status.signals.time_series import TimeSeries
 
 pytestmark = pytest.mark.costly
 

@@ -30,7 +30,7 @@ TURNS = {
         "tests/journeys",
         "tests/notebooks/test_runbook_branches.py",
         "tests/notebooks/test_runbooks.py",
-        "tests/runbooks/diagnosis",
+        "tests/runbooks/diagnose",
         "tests/state/stores/test_postgres_faults.py",
     ],
     "the brokers": ["tests/systems/kafka", "tests/systems/mqtt", "tests/systems/redis"],

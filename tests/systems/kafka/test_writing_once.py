@@ -11,12 +11,12 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.kafka.writing import once
 from streamweave_lab.connectors.kafka.writing.count import UNKNOWN, RowCount
 from streamweave_lab.connectors.kafka.writing.rows import TopicLimits
 from streamweave_lab.connectors.kafka.writing.transactions import Transactions
 from streamweave_lab.errors import AwayError, RunFailedError, StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.testing.loop import run_virtual
 from tests.systems.failover import rows_sent_across_a_failover
 from tests.waiting import until

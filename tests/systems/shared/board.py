@@ -3,11 +3,11 @@
 import threading
 
 import streamweave_lab as sw
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.server import ServerSettings
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import MessageSource
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from tests import waiting
 
 

@@ -8,10 +8,10 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connectors.web.push import listener
 from streamweave_lab.errors import GraphError, RunFailedError
 from streamweave_lab.examples import LiveFeed
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.state import outages
 from tests.http.server.test_access import certificate  # noqa: F401 - a fixture
 from tests.systems.servers.web import Reply, in_turn

@@ -19,7 +19,7 @@ from streamweave_lab.cli.commands.top.keyboard import keyboard
 from streamweave_lab.cli.commands.top.rates import RatedStatus
 from streamweave_lab.cli.commands.top.view import frame
 from streamweave_lab.cli.options import Seconds, process_options, remote_run
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any
 
 from rich.text import Text
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded
-from streamweave_lab.showing import printable_line
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import printable_line
 from streamweave_lab.status.ending import ENDED, ShownEnding, ending
 from streamweave_lab.status.findings import drain_warning, enough_seconds
 from streamweave_lab.status.losses import losses_text

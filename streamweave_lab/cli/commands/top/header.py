@@ -14,7 +14,7 @@ from __future__ import annotations
 from rich.text import Text
 
 from streamweave_lab.cli.commands.top.cells import time_of_day
-from streamweave_lab.showing import duration, how_many, instant, printable_line
+from streamweave_lab.helpers.showing import duration, how_many, instant, printable_line
 from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED

@@ -23,7 +23,7 @@ from streamweave_lab.cli.commands.top.cells import fill_bar, percent, rate, time
 from streamweave_lab.cli.commands.top.header import CAUSE_STYLE, UNLIMITED, header
 from streamweave_lab.cli.commands.top.rates import RatedStatus
 from streamweave_lab.cli.shard_table import LEFT_HEADINGS, RIGHT_HEADINGS, shard_cells
-from streamweave_lab.showing import duration, how_many, printable_line
+from streamweave_lab.helpers.showing import duration, how_many, printable_line
 from streamweave_lab.status.document import (
     EdgeStatus,
     EventStatus,

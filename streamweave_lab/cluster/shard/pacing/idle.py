@@ -11,10 +11,10 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass, field
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.shard.commit import confirm_in
 from streamweave_lab.cluster.shard.writer import ShardWriter
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.outages import SAY_AFTER
 from streamweave_lab.state.stores.database import TransactionalStore
 

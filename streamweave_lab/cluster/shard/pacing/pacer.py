@@ -20,7 +20,6 @@ from math import inf
 from statistics import median
 from typing import TYPE_CHECKING
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.shard.commit import publish_progress
 from streamweave_lab.cluster.shard.pacing.changes import ChangeDetector
 from streamweave_lab.cluster.shard.pacing.contention import Contention
@@ -28,6 +27,7 @@ from streamweave_lab.cluster.shard.pacing.idle import CONFIRM_SECONDS, IdlePerio
 from streamweave_lab.engine.core.interfaces import NO_ITEM
 from streamweave_lab.engine.event_loop import is_set_within, scheduler_of
 from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.cluster.exchange import Outgoing

@@ -22,7 +22,6 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.splits import NEW_SPLIT_GRACE_SECONDS, Splits
 from streamweave_lab.connectors.files.follow.followed_files import (
     FILES_PER_STEP,
@@ -38,6 +37,7 @@ from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.files.read.reader import KnownFile, other_file_error, to_end
 from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, state_at_last_sent
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -30,7 +30,7 @@ from streamweave_lab.connectors.files.follow.followed_files import (
     target_of,
 )
 from streamweave_lab.connectors.files.follow.rotated_names import log_of, name_before_rotation, uncompressed_name
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 _BEGINNING_BYTES = 16 * 1024
 """How many bytes identify a file that has not been read."""

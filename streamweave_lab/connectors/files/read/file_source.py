@@ -26,12 +26,12 @@ from streamweave_lab.connectors.files.read.text_file import TextFile
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.line_format import is_supported
 from streamweave_lab.connectors.formats.text_parser import TextParser
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.graph.port import Out
+from streamweave_lab.helpers.durations import Duration
 
 T = TypeVar("T")
 

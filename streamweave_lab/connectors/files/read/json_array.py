@@ -32,11 +32,11 @@ from streamweave_lab.connectors.formats.json_rows import ERRORS, JSONRows
 from streamweave_lab.connectors.formats.json_texts import GivesJSON
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of
 from streamweave_lab.graph.items.date_formats import check_date_format
+from streamweave_lab.helpers.durations import Duration
 
 LONGEST_ELEMENT = 16 * 2**20
 """How many characters of one element are kept while its end has not come."""

@@ -23,7 +23,7 @@ from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS
 from streamweave_lab.connectors.files.input_size import FileSize, InputSize
 from streamweave_lab.connectors.files.read.reader import KnownFile, other_file_error, result_of, to_end
 from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader, state_at_last_sent
-from streamweave_lab.threads import in_thread
+from streamweave_lab.helpers.threads import in_thread
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Split, Steps

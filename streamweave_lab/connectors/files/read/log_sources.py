@@ -18,7 +18,6 @@ from datetime import UTC, datetime, tzinfo
 from ipaddress import ip_address
 from typing import Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.file_kinds import reader_hint
 from streamweave_lab.connectors.files.file_set import Paths
 from streamweave_lab.connectors.files.read.file_source import FileSource
@@ -28,10 +27,11 @@ from streamweave_lab.connectors.formats.encodings import GuessingParser
 from streamweave_lab.connectors.formats.guessing import UsedTexts, values_for_rules
 from streamweave_lab.connectors.formats.record_types import with_added
 from streamweave_lab.connectors.formats.text_parser import BadText, TextParser
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.uses import GivesTexts, Use
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration
 
 Entry = dict[str, Any]
 

@@ -11,11 +11,11 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS, ThreadedInput
 from streamweave_lab.connectors.files.places import STDIN, Pipe
 from streamweave_lab.connectors.files.read import text_file
 from streamweave_lab.connectors.files.read.text_reader import NewText, TextReader
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Steps

@@ -15,11 +15,11 @@ from itertools import chain
 from threading import Event
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.byte_input import THREAD_POLL_SECONDS
 from streamweave_lab.connectors.files.input_size import InputSize
 from streamweave_lab.connectors.files.places import Content
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.split import Steps

@@ -40,7 +40,6 @@ from streamweave_lab.connectors.files.read.still_there import what_is_missing
 from streamweave_lab.connectors.files.urls import Url
 from streamweave_lab.connectors.formats.findings import EARLIER_RELEASE, Findings
 from streamweave_lab.connectors.formats.record_types import fields_of
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.facts import Facts
@@ -49,8 +48,9 @@ from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.fields.uses import GivesTexts
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Since, lag_and_idle_after
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
-from streamweave_lab.showing import show
 
 T = TypeVar("T")
 

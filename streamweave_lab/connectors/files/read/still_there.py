@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from streamweave_lab.connectors.files.read.reader import KnownFile
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 
 
 def what_is_missing(saved: Sequence[KnownFile], later: Sequence[KnownFile], sent_between: int) -> str:

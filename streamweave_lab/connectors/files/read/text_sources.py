@@ -30,13 +30,13 @@ from streamweave_lab.connectors.formats.json_texts import GivesJSON
 from streamweave_lab.connectors.formats.record_types import check_types, field_names, fields_of, with_added
 from streamweave_lab.connectors.formats.text_parser import TextParser
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of
 from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts, Use
 from streamweave_lab.graph.items.date_formats import check_date_format
 from streamweave_lab.graph.on_columns import GivesColumns, WantedColumns
+from streamweave_lab.helpers.durations import Duration
 
 Value = TypeVar("Value", default=Any)
 Row = TypeVar("Row", default=dict[str, Any])

@@ -30,13 +30,13 @@ from streamweave_lab.connectors.formats.headers import HeaderOptions, as_named, 
 from streamweave_lab.connectors.formats.json_dates import expects_dates
 from streamweave_lab.connectors.formats.record_types import check_types, field_names
 from streamweave_lab.connectors.formats.table_findings import TableFindings
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of
 from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts, Use
 from streamweave_lab.graph.items.date_formats import check_date_format
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import needing
 
 _SAMPLE_ROWS = 200
 """How many rows are used to find the header and to guess types."""

@@ -11,8 +11,8 @@ from collections.abc import Callable
 from random import Random
 from threading import Event
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.web.errors import DownloadError, OutageError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 RETRY_SECONDS = 30.0
 """For how long a download that gets no further is tried again, unless the option "retry_seconds" says otherwise."""

@@ -40,7 +40,6 @@ from streamweave_lab.connectors.files.write.own_files import OwnFiles
 from streamweave_lab.connectors.files.write.partitioned.notes import notes_of, proven_files
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning, warn_of_braces
 from streamweave_lab.connectors.files.write.replacement import Replacement
-from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
@@ -48,7 +47,8 @@ from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.on_columns import TakesColumns, as_rows
 from streamweave_lab.graph.placement import Placement
-from streamweave_lab.showing import some_of
+from streamweave_lab.helpers.durations import Duration, seconds_if_duration
+from streamweave_lab.helpers.showing import some_of
 from streamweave_lab.state.file_errors import explain_errors
 
 if TYPE_CHECKING:

@@ -34,7 +34,7 @@ from streamweave_lab.connectors.files.write.counts import Counts, remove_bins
 from streamweave_lab.connectors.files.write.growing_file import replace_durably
 from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.connectors.files.write.partitioned.notes import PartNote, note_places, remove_empty_folders
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.state.system_files import patiently, sync_folder
 
 if TYPE_CHECKING:

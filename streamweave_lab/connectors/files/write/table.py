@@ -21,12 +21,12 @@ from typing import IO, TYPE_CHECKING, Any, Protocol, cast
 
 from msgspec import DecodeError, msgpack
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.write.counts import Counts
 from streamweave_lab.connectors.files.write.file_names import files_by_shard, number_of, suffix_of
 from streamweave_lab.connectors.files.write.own_files import OwnFiles
 from streamweave_lab.connectors.files.write.replacement import Replacement
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.files.write.file_sink import FileSink

@@ -19,9 +19,9 @@ from typing import Any
 import pyarrow as pa
 from msgspec.msgpack import Ext
 
-from streamweave_lab.clock import NAIVE_EPOCH, UTC_EPOCH
 from streamweave_lab.connector_base.row_fields import check_no_others, checked_names, row_fields
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
+from streamweave_lab.helpers.clock import NAIVE_EPOCH, UTC_EPOCH
 
 Convert = Callable[[Any], Any]
 _NANOSECONDS_PER_UNIT = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}

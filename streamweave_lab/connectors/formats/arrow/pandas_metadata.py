@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 
 def range_indexes(schema: Any) -> dict[str, range]:

@@ -20,11 +20,11 @@ from typing import TYPE_CHECKING, Any, cast
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.kafka.clients import Clients
 from streamweave_lab.connectors.kafka.cluster import Cluster, PartitionKey, Topic
 from streamweave_lab.connectors.kafka.reading.partition import Partition, parse_split_name
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.reading.source import Kafka

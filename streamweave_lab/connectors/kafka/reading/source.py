@@ -21,14 +21,14 @@ from streamweave_lab.connectors.kafka.server import KAFKA_NAME, KafkaServer
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.message import Origin, pairs_of
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.graph.items.event_time import to_seconds
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.cluster import Start

@@ -15,14 +15,14 @@ from math import inf
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connectors.kafka.clients import REQUEST_TIMEOUT_SECONDS
 from streamweave_lab.connectors.kafka.writing.count import UNKNOWN, RowCount
 from streamweave_lab.connectors.kafka.writing.known_topic import KnownTopic
 from streamweave_lab.connectors.kafka.writing.transactions import Transactions
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic

@@ -19,10 +19,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from confluent_kafka import KafkaError, KafkaException, Message, Producer, TopicCollection
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType  # type: ignore[attr-defined]  # no __all__
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.kafka.clients import REQUEST_TIMEOUT_SECONDS, Clients
 from streamweave_lab.connectors.kafka.writing.rows import Row, TopicLimits
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic

@@ -15,7 +15,7 @@ from streamweave_lab.connector_base.json_values import to_json_line
 from streamweave_lab.connectors.messages.message import Message, headers_of, is_tombstone, pairs_of
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.event_time import to_seconds
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic

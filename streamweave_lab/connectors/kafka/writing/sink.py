@@ -20,11 +20,11 @@ from streamweave_lab.connectors.kafka.server import KAFKA_NAME, KafkaServer
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.uses import Use
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import show
 
 _RENEWAL_CHECK_SECONDS = 600.0
 """How often the sink checks whether the count in Kafka must be renewed."""

@@ -43,7 +43,7 @@ from streamweave_lab.connectors.sql.postgres.target import ALL_RIGHTS, Target, l
 from streamweave_lab.connectors.sql.sink import TableSink
 from streamweave_lab.connectors.sql.statements import listed, on_conflict, quote
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.stores.postgres.session import PostgresSession, Statements
 

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, Literal
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.lineage import may_go_back, new_writer
 from streamweave_lab.connectors.sql.sink import TableSink
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.facts import Facts
+from streamweave_lab.helpers.extras import needing
 from streamweave_lab.operators.newest.rule import Newest
 
 if TYPE_CHECKING:

@@ -29,7 +29,7 @@ from streamweave_lab.connectors.sql.postgres.destination import PostgresDestinat
 from streamweave_lab.connectors.sql.postgres.journal import Journal, Later
 from streamweave_lab.connectors.sql.postgres.rights import Needs
 from streamweave_lab.errors import StateError, WentBackError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.state.outages import may_pass
 from streamweave_lab.state.stores.postgres.session import Statements, UnknownOutcomeError
 

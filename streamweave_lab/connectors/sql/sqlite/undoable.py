@@ -35,7 +35,7 @@ from streamweave_lab.connectors.sql.sqlite.moved import go_back_in_moved, mismat
 from streamweave_lab.connectors.sql.sqlite.statements import exists, schema_version
 from streamweave_lab.connectors.sql.sqlite.transactions import Transactions
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.state.file_errors import explain_errors, explained
 from streamweave_lab.state.outages import is_locked_or_away
 

@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 from streamweave_lab.connectors.web.polling.order import compare_cursors
 from streamweave_lab.connectors.web.polling.recent import RecentRows
 from streamweave_lab.errors import user_failure
-from streamweave_lab.showing import show, show_error
+from streamweave_lab.helpers.showing import show, show_error
 
 Pick = Callable[[Any], Any]
 """Returns the cursor or the key of a row."""

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote_plus
 
 from streamweave_lab.errors import ServerError
-from streamweave_lab.masking.undeclared_secrets import holds_secret
+from streamweave_lab.helpers.masking.undeclared_secrets import holds_secret
 
 if TYPE_CHECKING:
     import httpx

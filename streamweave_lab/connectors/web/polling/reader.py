@@ -17,7 +17,6 @@ from math import inf
 from threading import Event
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connector_base.splits.split import UndecodedInput
 from streamweave_lab.connectors.messages.decoding import Decoder
@@ -27,7 +26,8 @@ from streamweave_lab.connectors.web.polling.cursor import NewRows, Row
 from streamweave_lab.connectors.web.polling.pages import Pages, checked_address, next_field, next_link
 from streamweave_lab.errors import ServerError, user_failure
 from streamweave_lab.graph.items.iterators import collected
-from streamweave_lab.showing import how_many, show, show_error
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import how_many, show, show_error
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.polling.recent import RecentRows

@@ -20,12 +20,12 @@ from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource
 from streamweave_lab.connectors.web.polling.cursor import checked_cursor
 from streamweave_lab.connectors.web.server import WebServer
-from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.times import Zone
+from streamweave_lab.helpers.durations import Duration, seconds_above_zero
+from streamweave_lab.helpers.extras import needing
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.polling.reader import Poll

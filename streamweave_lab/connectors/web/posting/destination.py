@@ -17,7 +17,6 @@ from math import inf
 from typing import TYPE_CHECKING, Any, NamedTuple
 from uuid import UUID
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connector_base.http_rules import retry_after
 from streamweave_lab.connectors.web.client import (
@@ -29,6 +28,7 @@ from streamweave_lab.connectors.web.client import (
     retry_error,
 )
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.posting.sink import HTTPEndpoint

@@ -16,8 +16,8 @@ from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.web.server import WebServer
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import show
 
 
 class HTTPEndpoint(MessageSink[WebServer]):

@@ -13,11 +13,11 @@ from contextlib import closing
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.web.client import MAX_RETRY_AFTER_SECONDS, Answer, WebClient
 from streamweave_lab.connectors.web.push.event_parser import EventParser, ServerEvent
 from streamweave_lab.connectors.web.push.listener import Arrival, Inbox
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.push.sse import SSE

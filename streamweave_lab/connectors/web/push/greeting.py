@@ -21,10 +21,10 @@ from streamweave_lab.config.secrets import Secrets, with_masks
 from streamweave_lab.connector_base.server import Served
 from streamweave_lab.connectors.web.server import WebServer
 from streamweave_lab.errors import ConfigError, GraphError, ServerError
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.typehints import signature_of
 from streamweave_lab.state.logins import LoginFunction
 from streamweave_lab.state.outages import may_pass
-from streamweave_lab.typehints import signature_of
 
 Send = Sequence[Any] | Callable[[Any], Sequence[Any]] | Callable[[], Sequence[Any]]
 """Messages, or a function that makes them. With `config=`, it gets the run's configuration."""

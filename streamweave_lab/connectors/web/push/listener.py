@@ -19,12 +19,12 @@ from math import inf
 from threading import Condition, Thread
 from typing import Any, NamedTuple, TypeVar
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.messages.source import MessageSource
 from streamweave_lab.connectors.web.server import WebServer
 from streamweave_lab.errors import AwayError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 T = TypeVar("T")
 

@@ -17,12 +17,12 @@ from websockets.exceptions import ConnectionClosed, InvalidMessage, InvalidStatu
 from websockets.frames import CloseCode
 from websockets.sync.client import ClientConnection, connect
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.web.client import error_for_status, tls_error
 from streamweave_lab.connectors.web.push.greeting import Greeting
 from streamweave_lab.connectors.web.push.listener import Arrival, Inbox
 from streamweave_lab.connectors.web.server import WebServer
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.push.websocket import WebSocket

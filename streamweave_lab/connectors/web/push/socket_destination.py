@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import ClientConnection
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors.web.push.socket_client import connected, error_for_close
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.push.websocket import WebSocketOut

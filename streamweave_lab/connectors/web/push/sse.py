@@ -15,12 +15,12 @@ from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.source import MAX_BYTES, OnGap
 from streamweave_lab.connectors.web.push.listener import Inbox, ListeningSource
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import show
 
 T = TypeVar("T")
 

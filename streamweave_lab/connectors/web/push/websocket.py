@@ -19,9 +19,9 @@ from streamweave_lab.connectors.messages.source import MAX_BYTES, OnGap
 from streamweave_lab.connectors.web.push.greeting import Greeting, Send
 from streamweave_lab.connectors.web.push.listener import Inbox, ListeningSource
 from streamweave_lab.connectors.web.server import WebServer
-from streamweave_lab.durations import Duration
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
+from streamweave_lab.helpers.durations import Duration
 
 T = TypeVar("T")
 

@@ -16,7 +16,6 @@ from importlib import import_module
 from typing import Any, Literal, cast
 
 from streamweave_lab.engine.core.channel import Channel, Entry
-from streamweave_lab.extras import too_old
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, facts_of, overridden_hooks
 from streamweave_lab.graph.fields.times import named_time_of
@@ -25,6 +24,7 @@ from streamweave_lab.graph.on_columns import GivesColumns, OnColumns, TakesColum
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.walks import STOP, edges_after
+from streamweave_lab.helpers.extras import too_old
 
 Audience = Literal["nobody", "viewers", "store"]
 """Who sees items besides the nodes: nobody; taps, supervision and a later run in this process; or checkpoints too."""

@@ -16,7 +16,6 @@ from typing import Any, cast
 
 import numpy as np
 
-from streamweave_lab.clock import Clock
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.vector import KnownLabels
 from streamweave_lab.engine.core.batch_size import LARGEST_OF_COLUMNS, TurnCost
@@ -31,6 +30,7 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.stopping import stopper_of
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows, as_rows, split_for_retry
+from streamweave_lab.helpers.clock import Clock
 from streamweave_lab.operators.combining.holding import HoldingNode
 
 _LONGER_TURNS = 1.5

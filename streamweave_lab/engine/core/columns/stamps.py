@@ -33,7 +33,7 @@ from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.on_columns import NeedsRows, OnColumns, split_for_retry
 from streamweave_lab.graph.source import ahead_of
 from streamweave_lab.graph.walks import edges_with_times_of
-from streamweave_lab.operators.values.exact_time import Grid
+from streamweave_lab.operators.exact_time import Grid
 
 _STRETCH = 256
 """So many consecutive rows are compared with the watermark together."""

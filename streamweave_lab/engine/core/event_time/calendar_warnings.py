@@ -23,7 +23,7 @@ from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.graph.values.time_parser import parse_time
 from streamweave_lab.graph.walks import edges_with_times_of
-from streamweave_lab.operators.values.exact_time import DAY
+from streamweave_lab.operators.exact_time import DAY
 from streamweave_lab.operators.windows.calendar import WEEK, Calendar
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.operators.windows.sizes import ZONE_GRAIN, Sliding, Tumbling

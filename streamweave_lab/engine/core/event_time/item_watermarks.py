@@ -26,8 +26,8 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import TimeOrigin
+from streamweave_lab.operators.exact_time import granularity
 from streamweave_lab.operators.keyed.keyed_step import KeyedStep
-from streamweave_lab.operators.values.exact_time import granularity
 
 
 class ItemWatermarks:

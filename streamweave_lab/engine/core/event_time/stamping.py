@@ -33,8 +33,8 @@ from streamweave_lab.graph.batch import Watermark
 from streamweave_lab.graph.fields.times import changing_zone_of, has_own_zone
 from streamweave_lab.graph.items.moments import part_of
 from streamweave_lab.graph.source import TimeOrigin, ahead_of, written_options
+from streamweave_lab.helpers.showing import DATES_END
 from streamweave_lab.operators.keyed.standstill import FIRST_ITEMS_SECONDS
-from streamweave_lab.showing import DATES_END
 from streamweave_lab.status.losses import Loss
 
 SHORTEST_WAIT = 1e-6

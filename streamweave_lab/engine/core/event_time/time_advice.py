@@ -16,7 +16,7 @@ from streamweave_lab.graph.items.event_time import UNITS
 from streamweave_lab.graph.items.number_dates import date_advice, likely_format
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.graph.values.node_warnings import quoted
-from streamweave_lab.showing import DATES_END
+from streamweave_lab.helpers.showing import DATES_END
 
 _TIMES_CHECKED = 32
 """So many of the first event times show whether they are dates written as numbers."""

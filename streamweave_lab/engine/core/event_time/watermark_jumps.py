@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from itertools import islice
 from math import inf
 
-from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 _SKEW_SECONDS = 2.0
 """Seconds by which correct clocks may differ."""

@@ -30,7 +30,7 @@ from streamweave_lab.graph.items.stopping import Stopper
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.graph.walks import edges_from_origins, time_origins
-from streamweave_lab.operators.values.exact_time import Grid, grid_of
+from streamweave_lab.operators.exact_time import Grid, grid_of
 
 K = TypeVar("K", bound=Hashable)
 

@@ -16,8 +16,8 @@ from functools import partial
 from typing import Any
 
 from streamweave_lab.engine.core.failures.contained_exits import contain_exits, is_loop_ending
-from streamweave_lab.platforms.background import BackgroundTimer, call_after
-from streamweave_lab.threads import soon_on
+from streamweave_lab.helpers.platforms.background import BackgroundTimer, call_after
+from streamweave_lab.helpers.threads import soon_on
 
 CLEAN_UP_SECONDS = 5.0
 """How long the tasks of a node may take to end. Also in virtual time these are real seconds, which a network needs."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from streamweave_lab.tracebacks.own_line import own_place
+from streamweave_lab.helpers.tracebacks.own_line import own_place
 
 ErrorKind = tuple[str, str, int]
 """The name of an error's class, and the file and line that led to it: "" and 0 if it has no traceback."""

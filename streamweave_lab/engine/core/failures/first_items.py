@@ -9,9 +9,9 @@ from __future__ import annotations
 from itertools import chain
 from typing import Any
 
-from streamweave_lab.operators.values.imprints import Imprint
-from streamweave_lab.operators.values.originals import MAX_WORK, imprint_of_items
-from streamweave_lab.operators.values.value_shapes import SCALARS
+from streamweave_lab.graph.copying.imprints import Imprint
+from streamweave_lab.graph.copying.value_shapes import SCALARS
+from streamweave_lab.operators.deep_copies.originals import MAX_WORK, imprint_of_items
 
 FIRST_ITEMS = 1000
 _SAMPLED_TUPLES = 8

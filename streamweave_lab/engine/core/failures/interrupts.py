@@ -20,8 +20,8 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, NoReturn
 from weakref import ref
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.graph.items.stopping import Stopper, item_failure
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Turns

@@ -18,8 +18,8 @@ from streamweave_lab.engine.core.snapshots.own_state import as_attributes, own_s
 from streamweave_lab.graph.node import Node, Sink, configure_node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.values.copies import copy_state
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
+from streamweave_lab.operators.deep_copies.copies import copy_state
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import NodeSnapshot

@@ -14,7 +14,7 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.capture import capture
 from streamweave_lab.engine.core.snapshots.unread import OWN_INPUT, UNREAD, entry_of, with_originals
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner

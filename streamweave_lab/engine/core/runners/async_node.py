@@ -35,12 +35,12 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, CallWatch, PendingCall
 from streamweave_lab.errors import SetAsideError
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
+from streamweave_lab.graph.copying.value_shapes import SCALARS
 from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.graph.items.moments import Moments, sampled
 from streamweave_lab.graph.items.stopping import Stopper
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.values.originals import Original, is_mutable
-from streamweave_lab.operators.values.value_shapes import SCALARS
+from streamweave_lab.operators.deep_copies.originals import Original, is_mutable
 from streamweave_lab.status.incidents.hangs import CallsIn
 
 _GRACE_SECONDS = 1.0

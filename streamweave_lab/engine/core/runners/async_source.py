@@ -16,7 +16,6 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
-from streamweave_lab.actor import clear_actor
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.failures.clean_ups import current_task
 from streamweave_lab.engine.core.failures.contained_exits import is_loop_ending, start_task
@@ -26,7 +25,8 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Barrier, Batch
 from streamweave_lab.graph.source import AsyncSource, Source
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.actor import clear_actor
+from streamweave_lab.helpers.showing import show
 
 _LONGEST_READ = 0.5
 """Seconds. The most that counts as the time of a read. A stream that takes longer is waiting for input."""

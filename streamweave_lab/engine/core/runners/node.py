@@ -50,7 +50,7 @@ from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark, plain_times, watermarks_of
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.own_names import users_hook
-from streamweave_lab.operators.values.copies import at_once, copying_snapshot
+from streamweave_lab.operators.deep_copies.copies import at_once, copying_snapshot
 from streamweave_lab.status.losses import Loss
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS
 from streamweave_lab.errors import CallTimeoutError, SetAsideError
-from streamweave_lab.showing import duration
+from streamweave_lab.helpers.showing import duration
 from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
 from streamweave_lab.status.incidents.hangs import CallsIn
 

@@ -17,7 +17,6 @@ from operator import length_hint
 from queue import Empty, SimpleQueue
 from typing import Any, Protocol
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.runners.pool_process import (
     NotPickledError,
     WorkerFunction,
@@ -25,8 +24,9 @@ from streamweave_lab.engine.core.runners.pool_process import (
     WorkerProcess,
 )
 from streamweave_lab.errors import WorkerLostError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.operators.map_process import call_each, timed
-from streamweave_lab.showing import how_many
 
 BATCHES_PER_WORKER = 2
 """A worker gets so many batches at once, so that it need not wait for the next."""

@@ -35,8 +35,8 @@ from streamweave_lab.errors import SetAsideError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.moments import Moments
 from streamweave_lab.graph.on_columns import items_at, times_of_results
+from streamweave_lab.helpers.threads import soon_on
 from streamweave_lab.status.incidents.hangs import CallsIn
-from streamweave_lab.threads import soon_on
 
 BATCH_SECONDS = 0.01
 """Seconds of work in a batch: much more than the cost of sending one, and soon done."""

@@ -18,10 +18,10 @@ from contextlib import suppress
 from typing import Any
 
 from streamweave_lab.errors import user_failure
+from streamweave_lab.helpers.showing import show_error, show_text
 from streamweave_lab.operators import map_process as worker
 from streamweave_lab.operators.function_base import refusing_coroutines
 from streamweave_lab.operators.map import as_bytes
-from streamweave_lab.showing import show_error, show_text
 
 _END_SECONDS = 2.0
 """How long a process may take to end before it is killed."""

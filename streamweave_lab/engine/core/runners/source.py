@@ -32,7 +32,7 @@ from streamweave_lab.graph.batch import Barrier, Batch, Failure
 from streamweave_lab.graph.on_columns import InColumns
 from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.source import END, Source, Wait
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 _ITEM_LISTS = cast("tuple[type[list[Any]], ...]", (list, InColumns))
 """The classes in which a source returns items."""

@@ -24,26 +24,26 @@ from streamweave_lab.engine.core.failures.reopening import restarts_from_snapsho
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.core.snapshots.aggregates import aggregate_marks, report_aggregates
 from streamweave_lab.engine.core.snapshots.carried import loss_marks, saved_losses
 from streamweave_lab.engine.core.snapshots.changed_keys import LoggedState, StateLog
-from streamweave_lab.engine.core.snapshots.code_marks import CODE, code_at_the_start
-from streamweave_lab.engine.core.snapshots.initials import initial_marks, report_ignored_edits
 from streamweave_lab.engine.core.snapshots.kept_counts import continue_counts, counts_of
-from streamweave_lab.engine.core.snapshots.made_with import marks_of
+from streamweave_lab.engine.core.snapshots.marks.aggregates import aggregate_marks, report_aggregates
+from streamweave_lab.engine.core.snapshots.marks.code_marks import CODE, code_at_the_start
+from streamweave_lab.engine.core.snapshots.marks.initials import initial_marks, report_ignored_edits
+from streamweave_lab.engine.core.snapshots.marks.made_with import marks_of
+from streamweave_lab.engine.core.snapshots.marks.views import view_marks
 from streamweave_lab.engine.core.snapshots.older_classes import fitted_to_the_items, warn_of_mixed_classes
 from streamweave_lab.engine.core.snapshots.own_state import own_state_of
 from streamweave_lab.engine.core.snapshots.unread import OWN_INPUT, UNREAD, from_entry
-from streamweave_lab.engine.core.snapshots.views import view_marks
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Watermark
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import ESCALATE
-from streamweave_lab.operators.values.copies import at_once, copy_state
-from streamweave_lab.operators.values.restoring import giving_away
-from streamweave_lab.showing import show_error
+from streamweave_lab.helpers.showing import show_error
+from streamweave_lab.operators.deep_copies.copies import at_once, copy_state
+from streamweave_lab.operators.deep_copies.restoring import giving_away
 
 UNSAVED = "unsaved"
 """The key of the names of attributes that the node has changed, and that its snapshot leaves out."""

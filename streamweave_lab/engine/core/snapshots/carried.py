@@ -14,7 +14,7 @@ from typing import Any
 
 from streamweave_lab.engine.core.leftovers import held_by
 from streamweave_lab.engine.core.runners.node import NodeRunner
-from streamweave_lab.engine.core.snapshots.ownership import users_attributes
+from streamweave_lab.graph.copying.ownership import users_attributes
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Node, role_of
 from streamweave_lab.graph.own_names import users_hook

@@ -18,14 +18,14 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.copying.value_shapes import is_lighter
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
+from streamweave_lab.operators.deep_copies.copies import copy_state, copying_snapshot, copying_state
 from streamweave_lab.operators.keyed.table import SAVED_AT_ONCE, Change, HasTables, StateTable
-from streamweave_lab.operators.values.copies import copy_state, copying_snapshot, copying_state
-from streamweave_lab.operators.values.value_shapes import is_lighter
 from streamweave_lab.state.codec.codec import decode, encode
+from streamweave_lab.state.codec.delta_spool import FrameSpool
 from streamweave_lab.state.codec.deltas import ENCODING, DeltaFrame, TableMark, last_frame, with_tables
-from streamweave_lab.state.codec.frame_spool import FrameSpool
 from streamweave_lab.state.committing import Committing
 from streamweave_lab.state.pieces import Pieces, pieces_of
 from streamweave_lab.state.store import EncodedState

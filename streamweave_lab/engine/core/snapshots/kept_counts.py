@@ -13,7 +13,7 @@ from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge
 from streamweave_lab.engine.core.watchers.changes import ChangeCounts
 from streamweave_lab.engine.core.watchers.rules import RuleWatch
 from streamweave_lab.engine.core.watchers.tally import NodeTally
-from streamweave_lab.grouping import totals
+from streamweave_lab.helpers.grouping import totals
 from streamweave_lab.status.counters import sum_counts
 
 if TYPE_CHECKING:

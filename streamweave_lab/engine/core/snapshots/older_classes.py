@@ -25,8 +25,8 @@ from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.code.versions import classes_in, classes_used_by, has_other_versions, name_of
 from streamweave_lab.graph.node import Node, Sink
-from streamweave_lab.operators.values.copies import at_once, copying_snapshot
-from streamweave_lab.platforms.hosts import running_shell
+from streamweave_lab.helpers.platforms.hosts import running_shell
+from streamweave_lab.operators.deep_copies.copies import at_once, copying_snapshot
 from streamweave_lab.state.codec.codec import decode, encode
 
 if TYPE_CHECKING:

@@ -20,13 +20,13 @@ from streamweave_lab.engine.events.event_log import warn
 from streamweave_lab.graph.code.definitions import Definitions, names_assigned_by
 from streamweave_lab.graph.code.instructions import closure_of, instructions_of
 from streamweave_lab.graph.code.origins import is_package_module, origin_of
+from streamweave_lab.graph.copying.imprints import Imprint, is_handle
+from streamweave_lab.graph.copying.value_shapes import SCALARS
 from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.values.imprints import Imprint, is_handle
-from streamweave_lab.operators.values.originals import MAKE_A_NEW_ITEM
-from streamweave_lab.operators.values.value_shapes import SCALARS
-from streamweave_lab.showing import some_of
+from streamweave_lab.helpers.showing import some_of
+from streamweave_lab.operators.deep_copies.originals import MAKE_A_NEW_ITEM
 
 GLANCE = 1_000_000
 """The work of one checksum, which takes about a millisecond. Of a larger value it sees the length and the beginning."""

@@ -12,15 +12,15 @@ from contextlib import contextmanager
 from dataclasses import is_dataclass
 from typing import TYPE_CHECKING, Any, cast
 
-from streamweave_lab.engine.core.snapshots.first_values import FirstValue, first_values
 from streamweave_lab.engine.core.snapshots.outer_state import GLANCE
-from streamweave_lab.engine.core.snapshots.ownership import parts_of, users_attributes
 from streamweave_lab.engine.core.watchers.watcher import Watcher
+from streamweave_lab.graph.copying.first_values import FirstValue, first_values
+from streamweave_lab.graph.copying.imprints import Imprint, is_handle, whole_imprint
+from streamweave_lab.graph.copying.ownership import parts_of, users_attributes
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.values.imprints import Imprint, is_handle, whole_imprint
-from streamweave_lab.typehints import signature_of
+from streamweave_lab.helpers.typehints import signature_of
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Turns

@@ -19,7 +19,7 @@ from streamweave_lab.graph.fields.on_rows import is_condition
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.on_columns import InColumns
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 FIRST_ITEMS = 1000
 """The results of a rule are looked at for so many items."""

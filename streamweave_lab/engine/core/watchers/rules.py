@@ -20,8 +20,8 @@ from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.fields.uses import GivesTexts
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.graph.on_columns import items_at
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.expect import Expect, Outcome, RuleListener
-from streamweave_lab.showing import show
 from streamweave_lab.status.signals.rule_counts import LATEST_ITEMS, BrokenItem, RuleStatus, most_examples
 
 if TYPE_CHECKING:

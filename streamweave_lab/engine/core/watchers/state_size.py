@@ -14,12 +14,12 @@ from math import ceil, inf
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.engine.core.snapshots.changed_keys import LoggedState
-from streamweave_lab.engine.core.snapshots.ownership import users_attributes
 from streamweave_lab.engine.core.watchers.watcher import Watcher
 from streamweave_lab.graph.code.origins import is_package_module
+from streamweave_lab.graph.copying.ownership import users_attributes
+from streamweave_lab.graph.copying.value_shapes import SCALARS
 from streamweave_lab.operators.contents.layouts import layout_of
 from streamweave_lab.operators.contents.memory import memory_of
-from streamweave_lab.operators.values.value_shapes import SCALARS
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.base import RunnerBase

@@ -14,7 +14,7 @@ from streamweave_lab.engine.questions.data.looking import ENDED, LookingQuestion
 from streamweave_lab.engine.questions.peek import LONGEST_ITEM, MAX_ITEMS, Peeked, PeekedItem, joined_peeks
 from streamweave_lab.engine.questions.port_listeners import outputs_by_port, why_no_port
 from streamweave_lab.engine.questions.slices import run_at_once, run_in_slices
-from streamweave_lab.showing import cut_to
+from streamweave_lab.helpers.showing import cut_to
 from streamweave_lab.status.data.description import Description
 
 if TYPE_CHECKING:

@@ -30,10 +30,10 @@ from streamweave_lab.graph.items.change_columns import row_in
 from streamweave_lab.graph.items.item_fields import fields_of
 from streamweave_lab.graph.items.redaction import redact_item, show_item
 from streamweave_lab.graph.values.missing import is_missing
-from streamweave_lab.masking.hiding import MASK
-from streamweave_lab.showing import cut_to, how_many, instant, printable_line, show_briefly, show_text
+from streamweave_lab.helpers.masking.hiding import MASK
+from streamweave_lab.helpers.showing import cut_to, how_many, instant, printable_line, show_briefly, show_text
 from streamweave_lab.status.data.description import NUMERIC_TEXT
-from streamweave_lab.tables.cells import EventTime, amount, is_number, is_split, values_of
+from streamweave_lab.tables_and_charts.cells import EventTime, amount, is_number, is_split, values_of
 
 MOST_FIELDS = 1000
 _MOST_WITH_NESTED = 900

@@ -18,8 +18,8 @@ from streamweave_lab.engine.questions.data.look import DataLook, Effort, seen_te
 from streamweave_lab.engine.questions.data.looking import ENDED, LookingQuestion
 from streamweave_lab.graph.facts import keys_by_input
 from streamweave_lab.graph.items.redaction import NOT_SHOWN
-from streamweave_lab.grouping import totals
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.grouping import totals
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.status.data.hot_keys import HotKey, HotKeys
 
 if TYPE_CHECKING:

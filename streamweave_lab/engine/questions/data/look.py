@@ -22,7 +22,7 @@ from streamweave_lab.engine.questions.data.sample import RowSample, Weighted
 from streamweave_lab.engine.questions.port_listeners import PortListener, attach_listeners
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.on_columns import items_at
-from streamweave_lab.showing import duration, how_many
+from streamweave_lab.helpers.showing import duration, how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.turns import Core

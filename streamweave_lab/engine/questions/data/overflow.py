@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from streamweave_lab.engine.questions.data.flat_rows import NUMBERS
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 _HLL_BITS = 15
 """A HyperLogLog of this size takes 16 kB, and has a standard error below 0.6 %."""

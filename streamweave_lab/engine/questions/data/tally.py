@@ -23,8 +23,8 @@ from streamweave_lab.engine.questions.data.look import seen_text
 from streamweave_lab.engine.questions.data.order import OrderProbes
 from streamweave_lab.engine.questions.data.overflow import Counted, Moments, Overflow, numbers_in
 from streamweave_lab.engine.questions.data.sample import Weighted
-from streamweave_lab.grouping import grouped, totals
-from streamweave_lab.showing import cut_to, printable_line, show_text
+from streamweave_lab.helpers.grouping import grouped, totals
+from streamweave_lab.helpers.showing import cut_to, printable_line, show_text
 from streamweave_lab.status.data.description import Description, FieldDescription
 
 _LISTED = 10

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.node import Node
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 N = TypeVar("N", bound=Node)
 

@@ -6,7 +6,7 @@ from bisect import bisect_right
 from math import inf
 
 from streamweave_lab.graph.drawing.layout.blocks import GAP, LayoutBlock, Pin, clamp, width_of
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 _SWEEPS = 8
 

@@ -22,7 +22,7 @@ from streamweave_lab.graph.drawing.layout.sizes import (
     words_of,
 )
 from streamweave_lab.graph.drawing.sketch import SIDE_PORTS, Card, DrawingSketch, PartOutline, Wire
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 Direction = Literal["right", "down"]
 

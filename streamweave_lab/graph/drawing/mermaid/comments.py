@@ -23,7 +23,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.drawing.mermaid.export import DEFAULT_MODE, MODES, NUMBERS, Binding, MermaidNotes, unquoted
 from streamweave_lab.graph.drawing.shape import EdgeShape, split_port
 from streamweave_lab.graph.supervision import Policy, Supervision
-from streamweave_lab.showing import did_you_mean
+from streamweave_lab.helpers.showing import did_you_mean
 
 _KEYWORDS = (
     "begin",

@@ -24,7 +24,7 @@ from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.stopping import each_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Out
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 Row = dict[str, Any]
 

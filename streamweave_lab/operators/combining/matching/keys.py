@@ -21,9 +21,9 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.values.equality import join_key
 from streamweave_lab.graph.values.kinds import INSTANT, TEXT, kind_of_value, never_equal
 from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.helpers.showing import show
+from streamweave_lab.operators.deep_copies.restoring import own_dict, used_up
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
-from streamweave_lab.operators.values.restoring import own_dict, used_up
-from streamweave_lab.showing import show
 
 _PLAIN_TYPES = frozenset((str, int, bool, bytes, date, NoneType))
 """Keys of these types are compared as they are."""

@@ -24,7 +24,7 @@ from streamweave_lab.operators.combining.holding import PAUSE
 from streamweave_lab.operators.combining.on_columns.held import HeldColumns
 from streamweave_lab.operators.combining.on_columns.ranges import KEY, KeyIndex, ranges_in
 from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays, taken_together
-from streamweave_lab.operators.values.exact_time_arrays import all_plus
+from streamweave_lab.operators.exact_time_arrays import all_plus
 
 _NO_ROW: tuple[float, Any] = (-inf, {})
 _ROWS_AT_ONCE = 512

@@ -24,7 +24,7 @@ from streamweave_lab.operators.combining.on_columns.ranges import (
 )
 from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays
 from streamweave_lab.operators.contents.state_views import StateView
-from streamweave_lab.operators.values.exact_time_arrays import all_plus, count_allowed, count_too_early
+from streamweave_lab.operators.exact_time_arrays import all_plus, count_allowed, count_too_early
 
 _OTHER = {"left": "right", "right": "left"}
 

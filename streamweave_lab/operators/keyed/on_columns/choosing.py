@@ -18,9 +18,9 @@ from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.values.node_warnings import wants_ties
+from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.keyed.on_columns.batch import KeyedBatch
 from streamweave_lab.operators.keyed.table import KeyedTable
-from streamweave_lab.operators.values.exact_time import plus
 
 
 def remember_new_rows(batch: KeyedBatch, last_sent: KeyedTable, within: float, hold: int) -> Array:

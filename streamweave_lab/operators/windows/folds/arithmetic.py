@@ -27,7 +27,7 @@ from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
 from streamweave_lab.graph.values.kinds import alike
 from streamweave_lab.graph.values.node_warnings import note_tie, wants_ties, warn_once
 from streamweave_lab.graph.values.ordering import check_order, check_orders
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.showing import show
 
 
 class Arithmetic(NamedTuple):

@@ -27,6 +27,7 @@ from typing import Any, Generic, NamedTuple, TypeVar, overload
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
+from streamweave_lab.graph.copying.value_shapes import can_change
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.no_values import AGGREGATE_MAKERS, Aggregate, Compared
 from streamweave_lab.graph.fields.on_rows import is_condition
@@ -41,10 +42,9 @@ from streamweave_lab.graph.fields.picking import (
 )
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.graph.values.ordering import NotANumberError, check_order, check_orders, is_nan
-from streamweave_lab.operators.values.value_shapes import can_change
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.windows.folds import arithmetic
 from streamweave_lab.operators.windows.folds.arithmetic import Arithmetic
-from streamweave_lab.showing import show
 
 I = TypeVar("I", contravariant=True, bound=Any)  # noqa: E741 - the item, as in Step[I, O]
 V = TypeVar("V", bound=Any)

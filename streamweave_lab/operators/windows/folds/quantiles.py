@@ -17,12 +17,12 @@ from datetime import timedelta
 from typing import Any, NamedTuple, TypeVar, overload
 
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.no_values import AGGREGATE_MAKERS
 from streamweave_lab.graph.fields.picking import expression_of, live_picker
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.windows.folds.arithmetic import not_a_number
 from streamweave_lab.operators.windows.folds.folds import AtOnce, Fold, written
-from streamweave_lab.showing import show
 
 S = TypeVar("S", bound=Any)
 

@@ -22,13 +22,13 @@ from decimal import Decimal
 from functools import lru_cache, partial
 from typing import Any
 
-from streamweave_lab.clock import UTC_EPOCH
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.items.item_fields import fields_or_none
+from streamweave_lab.helpers.clock import UTC_EPOCH
+from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.windows.folds.folds import Fold, is_users_fold
 from streamweave_lab.operators.windows.folds.several import Aggregates, compiled, listed
-from streamweave_lab.showing import show
 
 LATEST_QUICK_TIME = 1e10
 """From 0 to before this time, `datetime.fromtimestamp` works on all systems."""

@@ -25,13 +25,13 @@ from typing import Any, ClassVar
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.code.generated import generated_function
+from streamweave_lab.graph.copying.value_shapes import can_change
 from streamweave_lab.graph.fields.no_values import AGGREGATE_MAKERS
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.values.copies import copy_data
-from streamweave_lab.operators.values.value_shapes import can_change
+from streamweave_lab.helpers.showing import show
+from streamweave_lab.operators.deep_copies.copies import copy_data
 from streamweave_lab.operators.windows.folds.folds import AtOnce, Fold
-from streamweave_lab.showing import show
 
 Aggregates = Mapping[str, Fold[Any, Any]]
 """Folds by the names of their columns."""

@@ -29,7 +29,7 @@ from streamweave_lab.columns.vector import Array
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
-from streamweave_lab.operators.values.exact_time_arrays import all_plus
+from streamweave_lab.operators.exact_time_arrays import all_plus
 from streamweave_lab.operators.windows.on_columns.folding import members_of, picked, rows_by_group
 from streamweave_lab.operators.windows.on_columns.packed_sessions import (
     ACCUMULATOR,

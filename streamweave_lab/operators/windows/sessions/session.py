@@ -34,11 +34,11 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.combining.holding import PAUSE
 from streamweave_lab.operators.contents.facts import Held, Items
 from streamweave_lab.operators.contents.state_views import SeveralView, StateView
+from streamweave_lab.operators.deep_copies.restoring import used_up
+from streamweave_lab.operators.exact_time import last_instant, plus
 from streamweave_lab.operators.function_base import check_key
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
-from streamweave_lab.operators.values.exact_time import last_instant, plus
-from streamweave_lab.operators.values.restoring import used_up
 from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.arrival_order import warn_of_arrival_order
 from streamweave_lab.operators.windows.folds.folds import Fold

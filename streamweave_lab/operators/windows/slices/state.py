@@ -28,11 +28,11 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.contents.state_views import StateView
+from streamweave_lab.operators.deep_copies.copies import at_once
+from streamweave_lab.operators.deep_copies.restoring import own_converted
+from streamweave_lab.operators.exact_time import last_instant
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
-from streamweave_lab.operators.values.copies import at_once
-from streamweave_lab.operators.values.exact_time import last_instant
-from streamweave_lab.operators.values.restoring import own_converted
 from streamweave_lab.operators.windows.open_windows import OpenWindow
 from streamweave_lab.operators.windows.slices.merging import FAILED, merging_of
 from streamweave_lab.operators.windows.slices.slice import Entry, Slice, SliceGrid, Slices

@@ -20,7 +20,7 @@ from streamweave_lab.graph.items.redaction import Remark
 from streamweave_lab.operators.contents.facts import Held
 from streamweave_lab.operators.contents.slices import Pairs
 from streamweave_lab.operators.contents.state_views import StateView
-from streamweave_lab.operators.values.copies import at_once
+from streamweave_lab.operators.deep_copies.copies import at_once
 from streamweave_lab.operators.windows.slices.merging import FAILED, Merging
 from streamweave_lab.operators.windows.slices.slice import Entry, Slices
 from streamweave_lab.operators.windows.slices.stacks import Stacks, in_chunks

@@ -17,9 +17,9 @@ from typing import Any, TypeVar, cast
 import psycopg
 from psycopg.pq import TransactionStatus
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.secrets import revealed
 from streamweave_lab.errors import AwayError, ServerError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.logins import present_login
 from streamweave_lab.state.outages import may_wait
 from streamweave_lab.state.store_lock import first_answer

@@ -26,8 +26,8 @@ from weakref import WeakKeyDictionary, ref
 from psycopg.errors import LockNotAvailable
 from psycopg.sql import SQL
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError, StoreHeldError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.file_errors import InUseError
 from streamweave_lab.state.lease import Lease, LeaseOwner, Write
 from streamweave_lab.state.outages import lock_wait_ms, may_wait, without_waiting

@@ -15,8 +15,8 @@ from typing import Any
 
 import psycopg
 
-from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.threads import in_thread
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.threads import in_thread
 
 SILENT_SECONDS = 10.0
 """For so long a client that says nothing keeps its transaction, its locks and its lease."""

@@ -13,8 +13,8 @@ from copy import copy
 from math import inf
 from threading import Condition, Semaphore, get_ident
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.outages import ON_ANSWER
 from streamweave_lab.state.stores.postgres.session import PostgresSession, Statements
 

@@ -37,8 +37,8 @@ from psycopg.errors import (
 )
 from psycopg.pq import TransactionStatus
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.logins import with_login_functions
 from streamweave_lab.state.outages import IMPATIENT_MS, NeverAnsweredError, lock_wait_ms, may_wait

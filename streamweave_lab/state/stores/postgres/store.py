@@ -17,7 +17,7 @@ from copy import copy
 from dataclasses import dataclass
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 from streamweave_lab.state.lease import Lease, always
 from streamweave_lab.state.manifest import newer_format_text
 from streamweave_lab.state.record_storage import RecordStorage

@@ -9,10 +9,10 @@ import streamweave_lab as sw
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connector_base.driver import common
 from streamweave_lab.connector_base.undoable import Undoable
+from streamweave_lab.helpers.threads import outcome_of
 from streamweave_lab.state.committing import CommitLink
 from streamweave_lab.state.outages import Outage
 from streamweave_lab.testing import Drive
-from streamweave_lab.threads import outcome_of
 
 START = 100.0
 """The time at which each test begins."""

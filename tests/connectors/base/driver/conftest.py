@@ -1,7 +1,7 @@
 import pytest
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connector_base.driver import common
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.state import outages
 from tests.connectors.base.driver.by_hand import START, ThreadByHand
 

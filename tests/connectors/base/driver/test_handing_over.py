@@ -5,7 +5,6 @@ from copy import deepcopy
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connector_base import lineage
 from streamweave_lab.connector_base.driver.handover import (
     SinkHandover,
@@ -17,6 +16,7 @@ from streamweave_lab.connector_base.driver.handover import (
     writers_in,
 )
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
+from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.testing import Drive
 from tests.connectors.base.driver.by_hand import BuiltIn
 from tests.messages import wording

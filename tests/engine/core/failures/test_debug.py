@@ -80,7 +80,7 @@ def test_the_debugger_has_the_item_and_the_variables_of_the_failing_call(
     where: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(Chain, "_found_quick", lambda _: True)
-    monkeypatch.setattr("streamweave_lab.tracebacks.debugger.running_shell", lambda: None)
+    monkeypatch.setattr("streamweave_lab.helpers.tracebacks.debugger.running_shell", lambda: None)
     run = ended(FAILING[where]())
     monkeypatch.setattr("sys.stdin", io.StringIO("p ['seen', item, rest]\nwhere\nquit\n"))
     run.debug()

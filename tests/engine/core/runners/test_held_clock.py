@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 from streamweave_lab import AsyncSource, Collect, Graph, LocalRun, Source, Wait
-from streamweave_lab.clock import HeldClock, VirtualClock
 from streamweave_lab.connectors import HostMetrics
 from streamweave_lab.connectors.samples.recorded import Recorded
 from streamweave_lab.graph.source import Poll
+from streamweave_lab.helpers.clock import HeldClock, VirtualClock
 from streamweave_lab.testing.loop import run_virtual
 from tests.engine.readings.test_truth import Ticking
 from tests.messages import wording

@@ -14,7 +14,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import SqliteStore
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
-from streamweave_lab.engine.core.snapshots.made_with import MARK, changes, marks_of
+from streamweave_lab.engine.core.snapshots.marks.made_with import MARK, changes, marks_of
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.code.instructions import PYTHON
 from streamweave_lab.launch.resume import rehearse

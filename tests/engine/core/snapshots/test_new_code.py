@@ -8,7 +8,7 @@ from typing import Any
 import streamweave_lab as sw
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.capture import capture
-from streamweave_lab.engine.core.snapshots.code_marks import CODE, nodes_with_new_code
+from streamweave_lab.engine.core.snapshots.marks.code_marks import CODE, nodes_with_new_code
 
 
 def shop(rate: int, names: dict[str, Any]) -> sw.Graph:

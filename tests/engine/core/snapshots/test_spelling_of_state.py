@@ -12,8 +12,8 @@ import pandas as pd
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core.snapshots.first_values import first_values
-from streamweave_lab.operators.values import imprints
+from streamweave_lab.graph.copying import imprints
+from streamweave_lab.graph.copying.first_values import first_values
 from streamweave_lab.testing.loop import run_virtual
 
 

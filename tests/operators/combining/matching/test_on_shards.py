@@ -10,7 +10,7 @@ import pytest
 
 from streamweave_lab.cluster.exchange.blocks import Example, decode_entries, encode_entries
 from streamweave_lab.graph.facts import Facts
-from tests.cluster.moving.stages import Journey, Stage
+from tests.cluster.resuming.moving.stages import Journey, Stage
 from tests.operators.combining.matching.tables import CONDITIONS, counted, graph_of, in_duckdb, join_of
 
 LEFT = [{"at": n, "k": Decimal(n % 4) / 10 + Decimal("0.01"), "l": n} for n in range(12)]
@@ -31,7 +31,7 @@ def test_keys_that_an_earlier_release_has_put_on_different_shards_meet(monkeypat
     graph, journey = graph_of(join_of("window", "k", "k"), LEFT, RIGHT, every=1), Journey()
     with monkeypatch.context() as earlier:
         earlier.setattr("streamweave_lab.cluster.plan.spread.shard_key", lambda key: key)
-        earlier.setattr("streamweave_lab.cluster.moving.saved.facts_of", lambda _: Facts())
+        earlier.setattr("streamweave_lab.cluster.resuming.moving.saved.facts_of", lambda _: Facts())
         earlier.setattr("streamweave_lab.operators.combining.matching.keys.JoinKeys.settled", lambda _, _port, key: key)
         journey.go(graph, Stage(3, 5.5))
     assert places(journey.go(graph, Stage(3))) == in_duckdb(PAIRS, LEFT, RIGHT)

@@ -18,7 +18,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import streamweave_lab as sw
-from streamweave_lab.engine.core.snapshots.made_with import check_made_with, marks_of
+from streamweave_lab.engine.core.snapshots.marks.made_with import check_made_with, marks_of
 from streamweave_lab.errors import GraphError, NoSuchFieldError, StateError
 from streamweave_lab.operators.windows.folds.several import combined
 from streamweave_lab.testing import Drive

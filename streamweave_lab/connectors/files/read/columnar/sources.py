@@ -23,12 +23,12 @@ from streamweave_lab.connectors.files.read.records.batches import Records, with_
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import TypedRows
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.graph.on_columns import GivesColumns, WantedColumns
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import needing
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.files.read.columnar.files import ColumnarFile

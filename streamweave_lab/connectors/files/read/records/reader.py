@@ -23,7 +23,6 @@ from itertools import islice
 from math import inf
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connector_base.own_thread import OwnThread
 from streamweave_lab.connector_base.splits.split import Split, Steps, UndecodedInput
 from streamweave_lab.connectors.files import file_set
@@ -40,7 +39,8 @@ from streamweave_lab.connectors.files.read.records.file import (
     version_of,
 )
 from streamweave_lab.errors import StateError
-from streamweave_lab.threads import outcome_of
+from streamweave_lab.helpers.clock import VirtualClock
+from streamweave_lab.helpers.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.splits import Splits

@@ -25,7 +25,6 @@ from threading import Lock
 from typing import IO, Any, NamedTuple
 from uuid import uuid4
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.write.file_names import numbered_file
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.files.write.growing_file import TAIL, Change, GrowingFile, digest
@@ -38,6 +37,7 @@ from streamweave_lab.connectors.files.write.lines.moved_files import (
 )
 from streamweave_lab.connectors.files.write.lines.record import Entry, Record
 from streamweave_lab.connectors.files.write.own_files import OwnFiles
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.file_errors import explain_errors, explained
 from streamweave_lab.state.system_files import may_be_open, move_own_file
 

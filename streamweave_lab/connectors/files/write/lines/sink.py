@@ -36,11 +36,11 @@ from streamweave_lab.connectors.files.write.partitioned.destination import Parti
 from streamweave_lab.connectors.files.write.partitioned.journal import PartitionJournal
 from streamweave_lab.connectors.files.write.partitioned.spools import PartitionSpools
 from streamweave_lab.connectors.files.write.spooled.spools import Limits
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
 from streamweave_lab.graph.on_columns import AllNeedRows
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.grouping import grouped
 
 _MIN_BATCH = 4
 """Fewer items than this are encoded faster one by one."""

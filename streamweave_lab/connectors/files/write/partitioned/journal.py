@@ -34,7 +34,7 @@ from streamweave_lab.connectors.files.write.partitioned.recovery import check_pa
 from streamweave_lab.connectors.files.write.partitioned.spools import PartitionSpools
 from streamweave_lab.connectors.files.write.spooled.journal import MUCH_BYTES, LockedSpools
 from streamweave_lab.connectors.files.write.spooled.taking_back import take_back_files
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.system_files import sync_file, sync_folder
 

@@ -16,7 +16,7 @@ from streamweave_lab.connectors.files.write.partitioned.paths import Partitionin
 from streamweave_lab.connectors.files.write.partitioned.periods import Periods
 from streamweave_lab.connectors.files.write.spooled.joined_rows import JoinedRows
 from streamweave_lab.connectors.files.write.spooled.spools import Limits, Part
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 
 Row = tuple[str, bytes]
 """A key, and the row as a spool keeps it."""

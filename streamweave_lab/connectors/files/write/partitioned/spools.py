@@ -25,7 +25,7 @@ from streamweave_lab.connectors.files.write.partitioned.notes import (
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning
 from streamweave_lab.connectors.files.write.spooled.spools import Limits, Part, RowFormat, Spools
 from streamweave_lab.errors import StateError
-from streamweave_lab.grouping import grouped
+from streamweave_lab.helpers.grouping import grouped
 from streamweave_lab.state.system_files import sync_folder
 
 _MAX_GONE = 10_000

@@ -13,9 +13,9 @@ from typing import Any, ClassVar
 from streamweave_lab.connector_base.output_paths import Mode, check_suffix
 from streamweave_lab.connectors.files.write.spooled.spools import RowFormat
 from streamweave_lab.connectors.files.write.spooled.table_file import TableFile
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import needing
 
 
 class _ColumnarFile(TableFile):

@@ -32,11 +32,11 @@ from streamweave_lab.connectors.files.write.formulas import escaped, has_formula
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK, RowFormat
 from streamweave_lab.connectors.files.write.spooled.table_file import TableFile
 from streamweave_lab.connectors.files.write.table import Shape, Table
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
 from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import needing
 
 _HEADER = 2
 """The index of the header line in the schema of `_CSVFormat`."""

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from streamweave_lab.connector_base.destination import Gone
 from streamweave_lab.connectors.files.write.spooled.spools import Part, Spools
-from streamweave_lab.showing import how_many, some_of
+from streamweave_lab.helpers.showing import how_many, some_of
 
 _MAX_FILES = 1_000
 """For how many of the newest numbered files to look."""

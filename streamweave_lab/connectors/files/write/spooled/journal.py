@@ -28,7 +28,7 @@ from streamweave_lab.connectors.files.write.spooled.destination import SpoolWrit
 from streamweave_lab.connectors.files.write.spooled.recovery import Recovery
 from streamweave_lab.connectors.files.write.spooled.spools import Part
 from streamweave_lab.connectors.files.write.spooled.taking_back import return_writer, take_back_files
-from streamweave_lab.showing import how_many
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.state.file_errors import explain_errors
 
 MUCH_BYTES = 1 << 21

@@ -24,8 +24,8 @@ from streamweave_lab.connectors.files.write.partitioned.spools import PartitionS
 from streamweave_lab.connectors.files.write.spooled.destination import SpoolDestination
 from streamweave_lab.connectors.files.write.spooled.journal import SpoolJournal
 from streamweave_lab.connectors.files.write.spooled.spools import Limits, RowFormat, Spools
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
+from streamweave_lab.helpers.durations import Duration
 
 
 class TableFile(FileSink):

@@ -12,7 +12,6 @@ from math import inf
 from typing import Any
 from uuid import uuid4
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.destination import Gone, Pending
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.driver.handover import MOVED, states_of_writers
@@ -24,6 +23,7 @@ from streamweave_lab.connectors.files.write.staged.saved import FORMAT, VERSION,
 from streamweave_lab.connectors.files.write.staged.stage import Stage
 from streamweave_lab.connectors.files.write.staged.target import Target
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 MAX_RELEASED_BYTES = 512 * 2**20
 MAX_RELEASED_FILES = 1_000

@@ -36,7 +36,7 @@ from streamweave_lab.connectors.files.write.staged.saved import (
 from streamweave_lab.connectors.files.write.staged.target import Change, Target
 from streamweave_lab.connectors.files.write.table import Shape, Table
 from streamweave_lab.errors import StateError
-from streamweave_lab.showing import some_of
+from streamweave_lab.helpers.showing import some_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.files.write.file_sink import FileSink

@@ -21,11 +21,11 @@ from tempfile import gettempdir
 from typing import IO, Any
 from uuid import uuid4
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.objects import ObjectFolder
 from streamweave_lab.connectors.files.write.spooled.spools import BLOCK
 from streamweave_lab.connectors.files.write.staged.saved import StagedFile
 from streamweave_lab.connectors.files.write.staged.scratch import new_scratch_folder
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.file_errors import explain_errors
 
 TAIL_BYTES = 64 * 1024

@@ -25,7 +25,6 @@ from typing import TYPE_CHECKING, Any, cast
 
 from psycopg.errors import DuplicateObject, UniqueViolation
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk
 from streamweave_lab.connectors.sql.postgres.reading import needs, slots
 from streamweave_lab.connectors.sql.postgres.reading.catalog import (
@@ -50,6 +49,7 @@ from streamweave_lab.connectors.sql.postgres.reading.values import Row, Values
 from streamweave_lab.connectors.sql.statements import quote
 from streamweave_lab.errors import AwayError, GapError
 from streamweave_lab.graph.changes.row_change import RowChange
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.sql.postgres.reading.source import Postgres

@@ -7,7 +7,7 @@ from typing import Any
 from pydantic import model_validator
 
 from streamweave_lab.connector_base.server import ServerSettings
-from streamweave_lab.extras import needing
+from streamweave_lab.helpers.extras import needing
 
 
 class PostgresServer(ServerSettings):

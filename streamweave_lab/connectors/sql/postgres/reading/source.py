@@ -12,21 +12,21 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.checks import check_choice
 from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connector_base.splits.reader import SplitReader
 from streamweave_lab.connectors.messages.source import MessageSource
 from streamweave_lab.connectors.sql.postgres.reading.server import PostgresServer
-from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GapError, GraphError, ServerError
-from streamweave_lab.extras import needing
 from streamweave_lab.graph.changes.edges import ChangeFeed
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
-from streamweave_lab.showing import show
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import Duration
+from streamweave_lab.helpers.extras import needing
+from streamweave_lab.helpers.showing import show
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.sql.postgres.reading.catalog import Shape

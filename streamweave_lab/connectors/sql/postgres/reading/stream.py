@@ -15,11 +15,11 @@ import psycopg
 from psycopg.errors import error_from_result
 from psycopg.pq import ExecStatus
 
-from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.sql.postgres.reading.connection import apply_settings, connect
 from streamweave_lab.connectors.sql.postgres.reading.copying import BYTES_PER_READ
 from streamweave_lab.connectors.sql.postgres.reading.server import PostgresServer
 from streamweave_lab.connectors.sql.statements import quote
+from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 
 SERVER_EPOCH = 946_684_800
 """The protocol counts microseconds from the year 2000, which began so many seconds after 1970."""

@@ -13,10 +13,10 @@ from typing import Any
 
 from streamweave_lab.config.tuning import number_or_text
 from streamweave_lab.connector_base.own_thread import OwnThread
-from streamweave_lab.durations import seconds_above_zero
+from streamweave_lab.helpers.durations import seconds_above_zero
+from streamweave_lab.helpers.showing import error_chain
 from streamweave_lab.operators.calls.call import Call
 from streamweave_lab.operators.function_base import is_async
-from streamweave_lab.showing import error_chain
 
 
 class Caller:

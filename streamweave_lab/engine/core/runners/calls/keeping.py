@@ -19,8 +19,8 @@ from streamweave_lab.errors import StateError
 from streamweave_lab.graph.code.definitions import fingerprint_with_globals
 from streamweave_lab.graph.code.values import digest
 from streamweave_lab.graph.walks import sources_before
+from streamweave_lab.helpers.showing import how_many
 from streamweave_lab.operators.calls.call import Call
-from streamweave_lab.showing import how_many
 
 
 class KeepingRunner(AsyncRunner):

@@ -13,7 +13,7 @@ from hashlib import blake2b
 from typing import Any, NamedTuple
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.operators.values.originals import imprint_of_items
+from streamweave_lab.operators.deep_copies.originals import imprint_of_items
 from streamweave_lab.state.codec.codec import decode, encode, encode_to_compare
 
 _MOST_BYTES = 64_000_000

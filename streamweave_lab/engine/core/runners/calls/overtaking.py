@@ -19,8 +19,8 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.snapshots.unread import UNREAD, entry_of, items_in, with_originals
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.batch import Barrier, Watermark
-from streamweave_lab.grouping import grouped
-from streamweave_lab.operators.values.copies import copy_state
+from streamweave_lab.helpers.grouping import grouped
+from streamweave_lab.operators.deep_copies.copies import copy_state
 from streamweave_lab.state.codec.codec import encode
 
 

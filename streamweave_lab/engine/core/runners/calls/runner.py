@@ -22,10 +22,10 @@ from streamweave_lab.engine.core.runners.calls.overtaking import OvertakingRunne
 from streamweave_lab.engine.core.runners.node import _TICK
 from streamweave_lab.engine.starting.virtual_time import really_sleep_during, really_wait
 from streamweave_lab.errors import SetAsideError, user_failure
+from streamweave_lab.helpers.showing import duration
 from streamweave_lab.operators.calls.call import Call
 from streamweave_lab.operators.calls.pacing import Costs, Pacing, pacing_of
-from streamweave_lab.operators.values.originals import is_mutable
-from streamweave_lab.showing import duration
+from streamweave_lab.operators.deep_copies.originals import is_mutable
 from streamweave_lab.status.incidents.hangs import CallsIn
 
 _MOST_AHEAD = 1000

@@ -7,7 +7,6 @@ import shutil
 import pyarrow as pa
 import pytest
 
-from streamweave_lab.clock import VirtualClock
 from streamweave_lab.connector_base.destination import Pending
 from streamweave_lab.connectors.files.write.growing_file import GrowingFile
 from streamweave_lab.connectors.files.write.ledger import Ledger
@@ -15,6 +14,7 @@ from streamweave_lab.connectors.files.write.spooled.joined_rows import JoinedRow
 from streamweave_lab.connectors.files.write.spooled.spools import Limits, Part
 from streamweave_lab.connectors.files.write.spooled.table_file import TableFile
 from streamweave_lab.errors import StateError
+from streamweave_lab.helpers.clock import VirtualClock
 from tests.connectors.driven import kill
 from tests.connectors.files.write.spooled.output import FOREIGN, journal_of
 from tests.connectors.on_worker import numbered

@@ -1,4 +1,0 @@
-"""Copy values, calculate with times, and turn results into tables.
-
-Read `copies.py` first.
-"""
