@@ -1,8 +1,9 @@
 """The sidebar, made from the lists of links that readers also see on GitHub.
 
-Each bullet `- **Group:** [Label](page.md), …` under the README's heading "Documentation" is one group.
+Each bullet `- **Group:** [Label](page.md), …` in `docs/contents.md` is one group.
 """
 
+import posixpath
 import re
 from functools import cache
 from typing import Any
@@ -21,13 +22,12 @@ CHILDREN = {
 """The pages that have others below them, each with the pattern of its links to those."""
 
 
-def groups(readme: str) -> dict[str, list[str]]:
+def groups(contents: str) -> dict[str, list[str]]:
     """Return the entries of each group, as `Label <page>`."""
-    section = readme.partition("\n## Documentation\n")[2]
     found = {}
-    for caption, bullet in re.findall(r"^- \*\*(.+?):\*\*(.*(?:\n(?!- ).+)*)", section, re.MULTILINE):
-        links = re.findall(r"\[([^]]+)\]\(([\w/-]+)\.md\)", " ".join(bullet.replace("`", "").split()))
-        found[caption] = [f"{label} <{page}>" for label, page in links]
+    for caption, bullet in re.findall(r"^- \*\*(.+?):\*\*(.*(?:\n(?!- ).+)*)", contents, re.MULTILINE):
+        links = re.findall(r"\[([^]]+)\]\(([\w/.-]+)\.md\)", " ".join(bullet.replace("`", "").split()))
+        found[caption] = [f"{label} <{posixpath.normpath(f'docs/{page}')}>" for label, page in links]
     return found | {"Reference": ["docs/reference/index"]}
 
 
@@ -39,7 +39,9 @@ def toctree(*lines: str) -> str:
 def add_contents(app: Sphinx, page: str, source: list[str]) -> None:
     """Append to a page the list of the pages below it."""
     if page == app.config.root_doc:
-        source[0] += "".join(toctree(f":caption: {name}", *entries) for name, entries in groups(source[0]).items())
+        listed = groups((app.srcdir / "docs/contents.md").read_text(encoding="utf-8"))
+        listed["Start"].insert(0, "docs/contents")
+        source[0] += "".join(toctree(f":caption: {name}", *entries) for name, entries in listed.items())
     elif page == "CONTRIBUTING":
         source[0] += toctree(*sorted(name for name in app.env.found_docs if name.startswith("tests/")))
     elif page in CHILDREN:

@@ -15,8 +15,10 @@ def text_of(page):
 
 
 README = text_of("README.md")
+CONTENTS = text_of("docs/contents.md")
 MANUAL = [page for page in PAGES if "/reference/" not in page]
-GUIDE = re.findall(r"\]\((.*?)\)", README.partition("**Guide:**")[2].partition("**Connectors:**")[0])
+_GUIDE_LINKS = CONTENTS.partition("**Guide:**")[2].partition("**Connectors:**")[0]
+GUIDE = [f"docs/{link}" for link in re.findall(r"\]\((.*?)\)", _GUIDE_LINKS)]
 OTHERS = ("*.md", "notebooks/*.md", "notebooks/*/*.ipynb", "streamweave_lab/*.md", "tests/**/README.md")
 
 
@@ -47,9 +49,16 @@ def test_every_page_that_the_package_names_is_there() -> None:
     assert named <= {*PAGES}
 
 
-def test_the_readme_names_every_page():
-    pages = [page for page in MANUAL if page != "README.md" and not text_of(page).startswith("Moved to")]
-    assert [page for page in pages if f"({page})" not in README] == []
+def test_the_contents_name_every_page():
+    pages = {page for page in MANUAL if not text_of(page).startswith("Moved to")} - {"README.md", "docs/contents.md"}
+    assert [page for page in pages if f"({page.removeprefix('docs/')})" not in CONTENTS] == []
+
+
+def test_the_readme_has_one_picture_and_few_links_of_which_one_leads_to_the_contents():
+    links = re.findall(r"\]\((.*?)\)", README)
+    assert sum(link.endswith(".png") for link in links) == 1
+    assert "docs/contents.md" in links
+    assert len(links) <= 30
 
 
 def test_every_page_of_the_guide_opens_with_an_example_and_its_output():
@@ -65,7 +74,8 @@ def test_the_manual_is_short_and_full_of_examples():
     words = sum(len(text_of(page).split()) for page in MANUAL)
     prose = sum(len(prose_of(ROOT / page).split()) for page in MANUAL)
     blocks = sum(text_of(page).count("```") // 2 for page in MANUAL)
-    assert words < 40_000
+    assert words <= 40_000
+    assert sum(len(text_of(page).split()) for page in PAGES) <= 68_000, "with the reference"
     assert prose / blocks <= 130
 
 
@@ -82,5 +92,7 @@ def test_each_headline_figure_of_the_readme_is_one_of_the_page_on_performance() 
         return set(re.findall(r"\d+(?:[.,]\d+)*", text))
 
     headlines = README.partition("## How fast it is")[2].partition("\n## ")[0]
+    sections = text_of("docs/performance.md").split("\n## ")
+    measured = "".join(each for each in sections if each.startswith(("Headline", "Table jobs", "Two workers")))
     assert figures(headlines)
-    assert figures(headlines) <= figures(text_of("docs/performance.md").partition("\n## One process")[0])
+    assert figures(headlines) <= figures(measured)

@@ -23,7 +23,9 @@ def test_a_build_in_another_folder_gives_the_files_in_the_package(tmp_path: Path
     sources = shutil.copytree(ROOT / "frontend", tmp_path / "other name", ignore=shutil.ignore_patterns("node_modules"))
     (sources / "node_modules").symlink_to(ROOT / "frontend" / "node_modules")
     (tmp_path / "streamweave_lab/helpers").mkdir(parents=True)
-    shutil.copy(ROOT / "streamweave_lab/helpers/installation.py", tmp_path / "streamweave_lab/helpers")  # it has the version
+    shutil.copy(
+        ROOT / "streamweave_lab/helpers/installation.py", tmp_path / "streamweave_lab/helpers"
+    )  # it has the version
     subprocess.run(["node", sources / "lab" / "build.js", "built"], cwd=tmp_path, check=True)
     different = {name for name, _ in files(tmp_path / "built") ^ files(LAB / "labextensions")}
     assert not different, "run `npm run build` in frontend/lab/"
