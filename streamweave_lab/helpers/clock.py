@@ -17,6 +17,11 @@ UTC_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 """The instant from which wall times and event times are counted."""
 NAIVE_EPOCH = datetime(1970, 1, 1)
 """The same for datetimes without a time zone."""
+TICK = 1e-6
+"""The tolerance for comparing times, in seconds.
+
+The event loop may call a timer so much too early, and a float of seconds since 1970 is about this precise.
+"""
 
 
 class Clock(Protocol):

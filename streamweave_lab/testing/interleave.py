@@ -25,7 +25,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.state.find_store import StoreOrPlace
 
-_TICK = 1e-6
+_SECONDS_PER_READING = 1e-6
 """Seconds by which each reading moves the clock, so that every turn takes time."""
 _LONGEST_SILENCE = 3600.0
 """Virtual seconds without a turn after which a run counts as stuck."""
@@ -36,7 +36,7 @@ class TickingClock(VirtualClock):
 
     def now(self) -> float:
         """Return the seconds since the clock was created."""
-        self._now += _TICK
+        self._now += _SECONDS_PER_READING
         return self._now
 
 
@@ -104,7 +104,7 @@ class Interleaver(LoopScheduler):
             chosen = self._dice.choice([runner for runner in core.runners if core.runnable & runner.bit])
             chosen.take_at_most(self._dice.randint(1, self._largest_batch))
             core.runnable = chosen.bit  # hides the other nodes; `mark_runnable` brings them back
-        deadline = now + _TICK / 2  # the next reading of the clock is past it, so there is only one turn
+        deadline = now + _SECONDS_PER_READING / 2  # the next reading of the clock is past it, so there is only one turn
         self._take_turns(core, now, deadline)  # inherited: gives turns until the deadline
         if not core.halted:  # halted: it has failed or was stopped
             mark_runnable(core)

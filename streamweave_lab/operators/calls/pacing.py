@@ -8,7 +8,7 @@ from threading import Lock
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
-from streamweave_lab.helpers.clock import Clock
+from streamweave_lab.helpers.clock import TICK, Clock
 from streamweave_lab.helpers.durations import rate_text
 from streamweave_lab.operators.calls.call import Call
 from streamweave_lab.operators.calls.pace import CallPace
@@ -17,8 +17,6 @@ from streamweave_lab.operators.calls.rate import Rate
 Costs = tuple[float, ...]
 """The cost of one item under each Rate of its node."""
 
-_TICK = 1e-6
-"""Seconds. The event loop may call a timer so much too early."""
 _SMOOTHING = 0.2
 _SHARED: WeakValueDictionary[tuple[bytes, int], CallPace] = WeakValueDictionary()
 """The pace of each Rate that is in use, by its identity and the id of the clock."""
@@ -51,7 +49,7 @@ class Pacing:
             if earlier is not None and earlier._own is not None:
                 self._own.continue_after(earlier._own)
         self._tightest = self._limits[0]
-        self._shortest = max([_TICK, *(each.pace.interval for each in self._limits if each.column is None)])
+        self._shortest = max([TICK, *(each.pace.interval for each in self._limits if each.column is None)])
         self.interval = self._shortest
         """The usual seconds from one call to the next."""
         self._calls = 0
@@ -77,11 +75,11 @@ class Pacing:
         with _LOCK:
             first = costs[:least]
             dues = [limit.pace.due(now, limit.cost(first), self._claimant) for limit in self._limits]
-            if (due := max(dues)) > now + _TICK:
+            if (due := max(dues)) > now + TICK:
                 self._tightest = limit = self._limits[dues.index(due)]
                 limit.pace.claims[self._claimant] = due + limit.cost(first) * limit.pace.interval
                 return 0, due
-            costs = costs[: max(least, self._most_that_fit(now + _TICK, costs))]
+            costs = costs[: max(least, self._most_that_fit(now + TICK, costs))]
             for limit in self._limits:
                 limit.pace.claims.pop(self._claimant, None)
                 limit.pace.note_call(now, limit.cost(costs))

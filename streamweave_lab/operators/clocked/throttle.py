@@ -27,10 +27,11 @@ from streamweave_lab.graph.items.stopping import each_item, item_failure, with_t
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
 from streamweave_lab.graph.values.node_warnings import CURRENT_RUN, warn_once
+from streamweave_lab.helpers.clock import TICK
 from streamweave_lab.helpers.durations import Duration, seconds_above_zero
 from streamweave_lab.helpers.showing import instant
 from streamweave_lab.operators.clocked.earliest_time import EarliestTime
-from streamweave_lab.operators.clocked.timers import TICK, WallTime
+from streamweave_lab.operators.clocked.timers import WallTime
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
 from streamweave_lab.operators.contents.facts import Due, Fact, Held, Item, Parts
 from streamweave_lab.operators.contents.state_views import StateView, WithStateViews

@@ -14,7 +14,7 @@ from heapq import heapify, heappop, heappush
 from typing import Any, Literal
 
 from streamweave_lab.graph.node import Node
-from streamweave_lab.helpers.clock import VirtualClock
+from streamweave_lab.helpers.clock import TICK, VirtualClock
 from streamweave_lab.operators.contents.facts import Due
 from streamweave_lab.operators.contents.state_views import TimerView
 from streamweave_lab.operators.keyed.standstill import StandstillSpan
@@ -134,8 +134,6 @@ class Timers:
         return list(self._by_number.values())
 
 
-TICK = 1e-6
-"""The tolerance, in seconds, for comparing times of day: a float of seconds since 1970 is about this precise."""
 _MAX_SLEEP = 60.0
 """Seconds after which a waiting node checks the time of day again, at the latest, in case it has jumped."""
 

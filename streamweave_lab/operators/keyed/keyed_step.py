@@ -36,8 +36,8 @@ from streamweave_lab.graph.items.stopping import item_failure, stopper_of
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.port import I_contra, O_co, Out
+from streamweave_lab.helpers.clock import TICK
 from streamweave_lab.helpers.durations import Duration, Seconds, as_seconds
-from streamweave_lab.operators.clocked.timers import TICK
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns, waiting_limit
 from streamweave_lab.operators.deep_copies.sent_copies import SentCopies
 from streamweave_lab.operators.exact_time import last_instant

@@ -21,7 +21,8 @@ from typing import Any
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.clocked.timers import TICK, WallTime
+from streamweave_lab.helpers.clock import TICK
+from streamweave_lab.operators.clocked.timers import WallTime
 from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators

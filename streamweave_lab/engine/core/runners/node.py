@@ -50,6 +50,7 @@ from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark, plain_times, watermarks_of
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.own_names import users_hook
+from streamweave_lab.helpers.clock import TICK
 from streamweave_lab.operators.deep_copies.copies import at_once, copying_snapshot
 from streamweave_lab.status.losses import Loss
 
@@ -58,8 +59,6 @@ if TYPE_CHECKING:
 
 _SMALL = 4
 """Batches are joined if this many of the same size fit into a turn. With fewer, copying costs more than it saves."""
-_TICK = 1e-6
-"""Seconds. The event loop may call a timer up to one tick of the clock too early."""
 
 
 class NodeRunner(RunnerBase):
@@ -575,7 +574,7 @@ class NodeRunner(RunnerBase):
         self.wakeup_due = False
         self.read_at = ()
         now = self.core.clock.now()
-        while self._wakeups and self._wakeups[0] <= now + _TICK:
+        while self._wakeups and self._wakeups[0] <= now + TICK:
             now = max(now, heappop(self._wakeups))
         self.node._item_time = self.frontier if self.frontier > -inf else None
         try:

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS
 from streamweave_lab.errors import CallTimeoutError, SetAsideError
+from streamweave_lab.helpers.clock import TICK
 from streamweave_lab.helpers.showing import duration
 from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
 from streamweave_lab.status.incidents.hangs import CallsIn
@@ -36,8 +37,6 @@ MOST_ABANDONED = 100
 
 A further one keeps its place, and counts as hanging. A call that is set aside always gives up its place.
 """
-_TICK = 1e-6
-"""The event loop may call up to one tick of the clock too early."""
 
 
 class PendingCall(Protocol):
@@ -144,7 +143,7 @@ class CallWatch:
     def hanging_calls(self) -> list[PendingCall]:
         """Return the calls that hang and are not being set aside already, the oldest first."""
         now = self._core.clock.now()
-        latest = now + _TICK - self.patience(now)
+        latest = now + TICK - self.patience(now)
         return [call for call in self._under_way() if call.began <= latest and call not in self._set_aside]
 
     def set_aside(self, calls: list[PendingCall]) -> None:
@@ -225,7 +224,7 @@ class CallWatch:
         if self.timeout is None:
             return None
         for call in self._under_way():
-            if now + _TICK < (due := call.began + self.timeout):
+            if now + TICK < (due := call.began + self.timeout):
                 return due
             if not call.is_timed_out:
                 self._end(call, self._runner.node._timeout_error())
@@ -235,7 +234,7 @@ class CallWatch:
         """Bring `hang` up to date. Return when the oldest call will hang, if it does not yet."""
         oldest = next(iter(self._under_way()), None)
         patience = self.patience(now)
-        if oldest is not None and now + _TICK >= oldest.began + patience:
+        if oldest is not None and now + TICK >= oldest.began + patience:
             self._note_hang(oldest, patience)
             return None
         if self.hang is not None:

@@ -19,9 +19,9 @@ from streamweave_lab.engine.core.interfaces import ScheduledCall, Turns
 from streamweave_lab.engine.core.runners.async_node import _AsyncSlot
 from streamweave_lab.engine.core.runners.calls.caller import Caller, wait_asked_by
 from streamweave_lab.engine.core.runners.calls.overtaking import OvertakingRunner
-from streamweave_lab.engine.core.runners.node import _TICK
 from streamweave_lab.engine.starting.virtual_time import really_sleep_during, really_wait
 from streamweave_lab.errors import SetAsideError, user_failure
+from streamweave_lab.helpers.clock import TICK
 from streamweave_lab.helpers.showing import duration
 from streamweave_lab.operators.calls.call import Call
 from streamweave_lab.operators.calls.pacing import Costs, Pacing, pacing_of
@@ -255,10 +255,10 @@ class CallRunner(OvertakingRunner):
                 return
             retry_due = self._resting[0][0] if self._resting else inf
             due = max(min(retry_due, self._queued_due(now)), self._away_until)
-            if due > now + _TICK:
+            if due > now + TICK:
                 self._timer = core.host.call_at(due, self._on_timer) if due < inf else None
                 return
-            retry = self._resting[0][2] if retry_due <= now + _TICK else None
+            retry = self._resting[0][2] if retry_due <= now + TICK else None
             size = self.items_in_a_call if self._pace is None else self._admitted(self._pace, retry, now)
             if not size:
                 return
@@ -350,7 +350,7 @@ class CallRunner(OvertakingRunner):
             self._full_at = now
         del self._begun[attempt]
         self._call_seconds += (now - attempt.began - self._call_seconds) / min(self._calls_done + 1, _LAST_CALLS)
-        if now + _TICK >= self._away_until:
+        if now + TICK >= self._away_until:
             self._slow_start_calls += 1
         is_set_aside = isinstance(attempt.error, SetAsideError)
         if is_set_aside:  # the call may go on, and must not change the items that have left
