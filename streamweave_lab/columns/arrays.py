@@ -36,7 +36,7 @@ def plain_array(column: Any, rows: slice | Array = slice(None)) -> Any:
             column = column.chunk(0) if column.num_chunks == 1 else column.combine_chunks()
         if pa.types.is_string_view(column.type):  # Arrow has no `take` for it
             column = column.cast(pa.string())
-        column = column[rows] if isinstance(rows, slice) else column.take(from_numpy(rows))
+        column = rows_of(column, rows)
         if isinstance(column, pa.DictionaryArray):
             column = column.dictionary_decode()
     except pa.ArrowException:
@@ -45,6 +45,11 @@ def plain_array(column: Any, rows: slice | Array = slice(None)) -> Any:
         with suppress(pa.ArrowException):  # a number has 64 bits, or a time has nanoseconds
             return column.cast(_plain_type(column.type))
     return column
+
+
+def rows_of(column: Any, rows: slice | Array) -> Any:
+    """Return some rows of an Arrow array, with its own type."""
+    return column[rows] if isinstance(rows, slice) else column.take(from_numpy(rows))
 
 
 def _plain_type(kind: Any) -> Any:

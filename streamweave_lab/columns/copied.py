@@ -58,23 +58,21 @@ def copy_of(*parts: Columns) -> Columns:
         raise AllNeedRows("its batches have different columns")
     if not all(part.block.has_dicts for part in parts):
         raise AllNeedRows("its items are objects of a class")
-    arrays = {}
-    forms = {}
-    for name in names:
-        pieces = [part.array(name) for part in parts]
-        filled = [(part, piece) for part, piece in zip(parts, pieces, strict=True) if piece.null_count < len(piece)]
-        kind, form = _common_kind(name, filled) if filled else (pieces[0].type, None)
-        arrays[name] = pa.concat_arrays([each if each.type == kind else pa.nulls(len(each), kind) for each in pieces])
-        if form is not None:
-            forms[name] = form
+    joined = {name: joined_array(parts, name, "its batches") for name in names}
+    arrays = {name: array for name, (array, _) in joined.items()}
+    forms = {name: form for name, (_, form) in joined.items() if form is not None}
     return Columns(ArrowBlock(sum(map(len, parts)), arrays, forms))
 
 
-def _common_kind(name: str, filled: list[tuple[Columns, Any]]) -> tuple[Any, TimeForm | None]:
-    first, *others = ((piece.type, _form_of(part, name, piece)) for part, piece in filled)
-    if any(each != first for each in others):
-        raise AllNeedRows(f"{name!r} has different types in its batches")
-    return first
+def joined_array(parts: Sequence[Columns], name: str, called: str) -> tuple[Any, TimeForm | None]:
+    """Return a field of all parts as one plain array, and the form of its times. Raises: NeedsRows if types differ."""
+    pieces = [part.array(name) for part in parts]
+    filled = [(part, piece) for part, piece in zip(parts, pieces, strict=True) if piece.null_count < len(piece)]
+    kinds = [(piece.type, _form_of(part, name, piece)) for part, piece in filled] or [(pieces[0].type, None)]
+    if any(each != kinds[0] for each in kinds):
+        raise AllNeedRows(f"{name!r} has different types in {called}")
+    kind, form = kinds[0]
+    return pa.concat_arrays([each if each.type == kind else pa.nulls(len(each), kind) for each in pieces]), form
 
 
 def _form_of(columns: Columns, name: str, array: Any) -> TimeForm | None:

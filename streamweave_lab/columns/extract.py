@@ -14,7 +14,7 @@ from zoneinfo import ZoneInfo
 import numpy as np
 
 from streamweave_lab.columns.batch import Block, Columns
-from streamweave_lab.columns.vector import Array, Vector, distinct_of
+from streamweave_lab.columns.vector import Array, Vector, distinct_of, joined_vector
 from streamweave_lab.graph.checks.zones import zone_name
 from streamweave_lab.graph.items.dict_rows import as_dicts
 from streamweave_lab.graph.on_columns import NeedsRows
@@ -45,7 +45,7 @@ class Extract(Block):
     @classmethod
     def joined(cls, parts: Sequence[Extract]) -> Extract:
         """Return the rows of all parts, which must have the same `kinds`."""
-        vectors = {name: _joined([part.vectors[name] for part in parts]) for name in parts[0].vectors}
+        vectors = {name: joined_vector([part.vectors[name] for part in parts]) for name in parts[0].vectors}
         return cls(sum(part.length for part in parts), vectors, parts[0]._examples)
 
     @property
@@ -120,16 +120,3 @@ def _without_spare_labels(vector: Vector, tolerated: int = 1) -> Vector:
         return vector
     used, codes = distinct_of(vector.values)
     return vector._replace(values=codes, labels=[vector.labels[code] for code in used.tolist()])
-
-
-def _joined(vectors: Sequence[Vector]) -> Vector:
-    labels = vectors[0].labels
-    values = [each.values for each in vectors]
-    if any(each.labels is not labels for each in vectors):
-        codes: dict[Any, int] = {}
-        new_codes = [[codes.setdefault(label, len(codes)) for label in each.labels or ()] for each in vectors]
-        values = list(map(np.take, new_codes, values))
-        labels = list(codes)
-    masks = [np.zeros(len(each.values), bool) if each.missing is None else each.missing for each in vectors]
-    missing = np.concatenate(masks)
-    return Vector(vectors[0].kind, np.concatenate(values), missing if missing.any() else None, labels)

@@ -1,92 +1,135 @@
-"""Concatenate batches that are held as columns, for a source that merges several files by event time.
+"""The rows of several batches as one batch. Nothing is read or copied until it is asked for.
 
-A `Block` is a table that makes its Arrow columns and its Python rows on demand, by two functions. A `Columns` is a
-selection of a block's rows: `places` has their indexes in its `block`. Nothing is copied until it is asked for.
+Nodes join the batches that have waited in them, and a source joins those of the files that it merges by event time.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from itertools import pairwise
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import suppress
+from functools import partial, reduce
+from itertools import accumulate, pairwise
+from operator import iadd
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 
-from streamweave_lab.columns.arrays import plain_array
-from streamweave_lab.columns.batch import Block, Columns
-from streamweave_lab.columns.vector import Array
-from streamweave_lab.graph.on_columns import AllNeedRows
+from streamweave_lab.columns.arrays import rows_of
+from streamweave_lab.columns.batch import Block, Cells, Columns
+from streamweave_lab.columns.copied import joined_array
+from streamweave_lab.columns.vector import Array, Vector, joined_vector
+
+_FEW_ROWS = 2048
 
 
 class JoinedBlock(Block):
-    """The rows of `parts`, one after the other.
+    """The rows of `parts`, one after the other, with the `names` of the first. Messages say `called` for the parts.
 
-    Making Python rows is slower here than in the parts. So whenever rows are made, `on_rows` is told how many.
+    Python values are slower to make here than in the parts. So `on_rows` is told for how many rows they are made.
     """
 
-    def __init__(self, parts: Sequence[Columns], on_rows: Callable[[int], None]) -> None:
-        reader = _PartReader(parts, on_rows)  # an object of its own, so that no cycle keeps the columns alive
-        names = parts[0].block.names
-        have_same_names = all(part.block.names == names for part in parts)
-        super().__init__(sum(map(len, parts)), reader.column, reader.rows, names if have_same_names else None)
-        self.has_one_zone = parts[0].block.has_one_zone  # columns with different zones cannot be joined
-        self.has_dicts = parts[0].block.has_dicts
+    def __init__(
+        self, parts: Sequence[Columns], called: str = "its batches", on_rows: Callable[[int], None] | None = None
+    ) -> None:
+        first = parts[0].block
+        # These are no methods, so that no cycle keeps the columns alive.
+        pieces = partial(_pieces, parts, [*accumulate(map(len, parts), initial=0)], on_rows)
+        super().__init__(
+            length=sum(map(len, parts)),
+            column=partial(_column, parts, called),
+            rows=partial(_rows, pieces),
+            names=first.names,
+            cells=partial(_cells, pieces),
+        )
+        self.has_dicts = first.has_dicts
+        self.settled = {name for part in parts for name in part.block.settled}
         self._parts = parts
-        # `seconds` are the event times of a block's rows. Keep them if all parts have calculated theirs.
-        known_times = [part.block.seconds[part.places] for part in parts if part.block.seconds is not None]
-        if len(known_times) == len(parts):
-            self.seconds = np.concatenate(known_times)
 
-    def array(self, name: str, places: slice | Array) -> Any:
-        """Return some rows of a column as an Arrow array. Raises: NeedsRows."""
-        return plain_array(_concatenated(name, [part.array(name) for part in self._parts]), places)
+    def has_texts(self, name: str) -> bool:
+        """Return whether a column is held as Arrow's texts, whose Vector may be slow to make. Raises: NeedsRows."""
+        return any(part.block.has_texts(name) for part in self._parts) and super().has_texts(name)
 
-
-class _PartReader:
-    """Makes the columns and the rows of a JoinedBlock from its parts."""
-
-    def __init__(self, parts: Sequence[Columns], on_rows: Callable[[int], None]) -> None:
-        self._parts = parts
-        self._on_rows = on_rows
-        self._starts = np.cumsum([0, *map(len, parts)])
-        """The index of each part's first row in the joined block, followed by the number of all rows."""
-
-    def column(self, name: str) -> Any | None:
-        """Return one Arrow array for a field; None if a part lacks it. Raises: NeedsRows if the types differ."""
-        arrays = []
-        for part in self._parts:
-            if (whole := part.block._column(name)) is None:  # the raw Arrow array of the part's whole block
-                return None
-            array = whole[part.places]
-            arrays.append(array.combine_chunks() if isinstance(array, pa.ChunkedArray) else array)
-        if len({each.type for each in arrays}) > 1 or not all(map(_is_quick_to_join, arrays)):
-            arrays = [each.dictionary_decode() if pa.types.is_dictionary(each.type) else each for each in arrays]
-        return _concatenated(name, arrays)
-
-    def rows(self, indexes: Sequence[int]) -> list[Any]:
-        """Return the rows with these indexes, which are ascending and have no repeats."""
-        self._on_rows(len(indexes))
-        ascending = np.asarray(indexes)
-        result: list[Any] = []
-        # For each part, `ascending[first:end]` are the indexes that fall into it.
-        spans = pairwise(ascending.searchsorted(self._starts).tolist())
-        for part, start, (first, end) in zip(self._parts, self._starts, spans, strict=False):
-            if first < end:
-                low, high = ascending[[first, end - 1]] - start  # the first and the last, as indexes into the part
-                are_consecutive = high - low == end - 1 - first
-                chosen = part[low : high + 1] if are_consecutive else part.at(ascending[first:end] - start)
-                result += chosen.tolist()
-        return result
+    def _make_vector(self, name: str) -> Vector:
+        have_own_labels = len({id(part.block.known_labels) for part in self._parts}) > 1
+        if have_own_labels and _stored_texts(self._parts, name):  # converting each part would be in vain
+            return super()._make_vector(name)
+        vectors = [part.vector(name) for part in self._parts]
+        if len({(each.kind, id(each.labels), each.zone) for each in vectors}) > 1:
+            return super()._make_vector(name)
+        return joined_vector(vectors)
 
 
-def _concatenated(name: str, arrays: list[Any]) -> Any:
-    try:
-        return pa.concat_arrays(arrays)
-    except pa.ArrowException:
-        raise AllNeedRows(f"{name!r} has different types in files that overlap in time") from None
+def _stored_texts(parts: Sequence[Columns], name: str) -> list[Any]:
+    """Return the whole column of each part's block if all hold it as Arrow's texts; otherwise an empty list."""
+    if any(isinstance(part.block, JoinedBlock) or not part.block.has_texts(name) for part in parts):
+        return []
+    wholes = [part.block._cached_column(name) for part in parts]
+    return [] if any(whole is None for whole in wholes) else wholes
 
 
-def _is_quick_to_join(array: Any) -> bool:
-    """Return False for an array whose dictionary is longer than itself: decoding is then quicker than merging."""
-    return not pa.types.is_dictionary(array.type) or len(array.dictionary) <= len(array)
+def _column(parts: Sequence[Columns], called: str, name: str) -> Any:
+    """Return a field of all parts as one Arrow array. Raises: NeedsRows, also if their types differ."""
+    wholes = [each.combine_chunks() if type(each) is pa.ChunkedArray else each for each in _stored_texts(parts, name)]
+    if wholes and all(map(_has_short_dictionary, wholes, parts)):
+        with suppress(pa.ArrowException):  # their indexes have different types, or too few bits
+            return pa.concat_arrays([rows_of(whole, part.places) for whole, part in zip(wholes, parts, strict=True)])
+    array, _ = joined_array(parts, name, called)
+    return array
+
+
+def _has_short_dictionary(column: Any, part: Columns) -> bool:
+    """Return whether merging a column's dictionary with others is quicker than decoding the part's rows."""
+    return isinstance(column, pa.DictionaryArray) and len(column.dictionary) <= len(part)
+
+
+def _pieces(
+    parts: Sequence[Columns], starts: Sequence[int], on_rows: Callable[[int], None] | None, indexes: Sequence[int]
+) -> Iterator[Columns]:
+    """Yield the rows of each part that are among these ascending indexes. `starts` has the first index of each part."""
+    if on_rows is not None:
+        on_rows(len(indexes))
+    ascending = np.asarray(indexes)
+    spans = pairwise(ascending.searchsorted(starts).tolist())
+    for part, start, (first, end) in zip(parts, starts, spans, strict=False):
+        if first < end:
+            low, high = indexes[first] - start, indexes[end - 1] - start
+            are_consecutive = high - low == end - 1 - first
+            yield part[low : high + 1] if are_consecutive else part.at(ascending[first:end] - start)
+
+
+def _rows(pieces: Callable[[Sequence[int]], Iterator[Columns]], indexes: Sequence[int]) -> list[Any]:
+    return reduce(iadd, (piece.tolist() for piece in pieces(indexes)), [])
+
+
+def _cells(
+    pieces: Callable[[Sequence[int]], Iterator[Columns]], names: Collection[str], indexes: Sequence[int]
+) -> Cells:
+    found = [piece.cells(names) for piece in pieces(indexes)]
+    return {name: reduce(iadd, (each[name] for each in found), []) for name in names}
+
+
+class Gatherer:
+    """Joins batches again and again. If few rows come from the same blocks as before, it joins those blocks once."""
+
+    def __init__(self) -> None:
+        self._starts: dict[Block, int] = {}
+        """The blocks of the last call, each with the index of its first row in `_whole`."""
+        self._whole: Block | None = None
+
+    def joined(self, *parts: Columns) -> Columns:
+        """Return the rows of `parts`, one after the other."""
+        blocks = dict.fromkeys(part.block for part in parts)
+        if len(blocks) == 1:
+            return Columns(parts[0].block, np.concatenate(list(map(_indexes, parts)))) if parts[1:] else parts[0]
+        if blocks.keys() <= self._starts.keys() and sum(map(len, parts)) <= _FEW_ROWS:
+            self._whole = self._whole or JoinedBlock(list(map(Columns, self._starts)))
+            return Columns(self._whole, np.concatenate([_indexes(part) + self._starts[part.block] for part in parts]))
+        self._starts = dict(zip(blocks, accumulate((block.length for block in blocks), initial=0), strict=False))
+        self._whole = None
+        return Columns(JoinedBlock(parts))
+
+
+def _indexes(part: Columns) -> Array:
+    places = part.places
+    return np.arange(places.start, places.stop) if isinstance(places, slice) else places

@@ -7,6 +7,7 @@ called labels, and their indexes codes. So "b", "a", "b" becomes the codes 0, 1,
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, Literal, NamedTuple
 
@@ -99,6 +100,22 @@ class Vector(NamedTuple):
 def all_missing(length: int) -> Vector:
     """Return a column in which every value is missing."""
     return Vector("float", values=np.zeros(length), missing=np.ones(length, bool))
+
+
+def joined_vector(vectors: Sequence[Vector]) -> Vector:
+    """Return the rows of Vectors that have the same kind and zone, one after the other."""
+    first = vectors[0]
+    labels = first.labels
+    values = [each.values for each in vectors]
+    if any(each.labels is not labels for each in vectors):
+        codes: dict[Any, int] = {}
+        new_codes = [[codes.setdefault(label, len(codes)) for label in each.labels or ()] for each in vectors]
+        values = list(map(np.take, new_codes, values))
+        labels = list(codes)
+    masks = [np.zeros(len(each.values), bool) if each.missing is None else each.missing for each in vectors]
+    missing = np.concatenate(masks)
+    is_cut = any(each.is_cut for each in vectors)
+    return Vector(first.kind, np.concatenate(values), missing if missing.any() else None, labels, is_cut, first.zone)
 
 
 def check_exact(*vectors: Vector) -> None:

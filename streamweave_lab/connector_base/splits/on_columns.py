@@ -105,10 +105,18 @@ class ColumnWork:
             self._source._columns_problem = "the files overlap in time, and many of their items are needed as rows"
         elif len(columns) == len(pieces) and _keys_fit_floats(nonempty):
             self._interleaved_count += sum(map(len, columns))
-            # The block joins the columns without making rows, and calls back whenever somebody does make some.
-            return _Interleaved(parts, JoinedBlock(columns, self._count_needed_rows))
+            return _Interleaved(parts, self._joined(columns))
         yield from _convert_to_rows(nonempty)
         return MergedSplits(parts)
+
+    def _joined(self, pieces: Sequence[Columns]) -> JoinedBlock:
+        """Return the pieces as one block, which keeps their event times if all have calculated theirs."""
+        block = JoinedBlock(pieces, "files that overlap in time", self._count_needed_rows)
+        if any(piece.block.names != block.names for piece in pieces):
+            block.names = None
+        known_times = [piece.block.seconds[piece.places] for piece in pieces if piece.block.seconds is not None]
+        block.seconds = np.concatenate(known_times) if len(known_times) == len(pieces) else None
+        return block
 
     def _are_rows_needed(self, split_count: int) -> bool:
         """Return whether later nodes need so many rows that interleaving columns would be slower than merging rows."""

@@ -15,7 +15,7 @@ import numpy as np
 
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.copied import copy_of
-from streamweave_lab.columns.gathered import Gatherer
+from streamweave_lab.columns.joined import Gatherer
 from streamweave_lab.columns.listed import ListBlock, listed
 from streamweave_lab.columns.times import Times
 from streamweave_lab.columns.vector import Array, taken

@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.columns.gathered import GatheredBlock
+from streamweave_lab.columns.joined import JoinedBlock
 from streamweave_lab.columns.listed import ListBlock
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.batch import Batch
@@ -82,7 +82,7 @@ class AsOfColumns(HeldColumns[Enrich[Any, Any, Any]]):
         earlier = [row if type(row) is dict else self.flat.fields_of("table", row) for row in current]
         candidates = Columns(ListBlock(earlier, self.flat.fields("table")))
         if rows:
-            candidates = Columns(GatheredBlock([candidates, rows.columns]))
+            candidates = Columns(JoinedBlock([candidates, rows.columns]))
         return {"in": items.columns, "table": candidates.at(chosen)}
 
     def _making_current(self, rows: RowsWithArrays) -> Iterator[None]:

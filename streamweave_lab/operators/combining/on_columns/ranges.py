@@ -12,7 +12,7 @@ from typing import NamedTuple
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
-from streamweave_lab.columns.gathered import Gatherer
+from streamweave_lab.columns.joined import Gatherer
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.operators.combining.waiting_columns import RowsWithArrays
 
