@@ -4,6 +4,7 @@ Items wait on their edges until a batch is due. The turn of the first one makes 
 their outcomes ready. So items and watermarks keep their order, and are recorded as at any other node.
 
 The calls are real. So they keep the node's rate, timeout and waits by the real clock, while the trace's clock stands.
+As in a run, `Caller` makes an attempt, `Pacing` admits it, and the node's `_further_attempts` says what follows it.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import asyncio
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import count, islice
+from itertools import islice, zip_longest
 from math import inf
 from typing import TYPE_CHECKING, Any
 
@@ -26,6 +27,7 @@ from streamweave_lab.errors import CallTimeoutError, user_failure
 from streamweave_lab.graph.batch import Barrier, Batch
 from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.helpers.showing import duration, printable_line
+from streamweave_lab.operators.calls.call import FurtherAttempt
 from streamweave_lab.operators.calls.pacing import Costs, pacing_of
 from streamweave_lab.operators.deep_copies.originals import Original
 
@@ -135,34 +137,32 @@ class _RealCalls:
                 each.error = error
         left = [each for each in batch if each.error is None]
         while left:
-            del left[: self._call(left, least=1)]
+            size = self._admitted(left, least=1)
+            further = self._call(left[:size], number=1)
+            while further:
+                members, number, _ = further.pop(0)
+                self._admitted(members, least=len(members))
+                further[:0] = self._call(members, number)
+            del left[:size]
 
-    def _call(self, batch: list[_Outcome], least: int) -> int:
-        """Settle the first items: at least `least`, and as many as the rates allow. Return their number."""
+    def _call(self, batch: list[_Outcome], number: int) -> list[FurtherAttempt[_Outcome]]:
+        """Make one attempt. Give each item its result or its error, and return the attempts that follow."""
         node = self._node
-        for number in count(1):
-            least = self._admitted(batch, least)
-            batch = batch[:least]
-            originals = [Original(each.item) for each in batch if node._attempts > 1 or node._splits_batches]
-            try:
-                for each, result in zip(batch, self._run(self._attempt(batch)), strict=True):
-                    each.result = result
-                break
-            except user_failure() as failure:
-                error = failure  # outside this block, it does not become the context of later errors
-            for each, original in zip(batch, originals, strict=False):
+        originals = [Original(each.item) for each in batch if node._attempts > 1 or node._splits_batches]
+        try:
+            for each, result in zip(batch, self._run(self._attempt(batch)), strict=True):
+                each.result, each.error = result, None
+            return []
+        except user_failure() as failure:
+            error = failure  # outside this block, it does not become the context of later errors
+        for each, original in zip_longest(batch, originals):
+            each.error = error
+            if original is not None:
                 each.item = node._item_again(original, is_in_use=isinstance(error, CallTimeoutError))
-            wait = node._after_failure(error, number, len(batch))
-            self._away_until = SYSTEM_CLOCK.now() + (wait_asked_by(error) or (0 if wait in (None, "halve") else wait))
-            if wait == "halve":
-                for half in (batch[: least // 2], batch[least // 2 :]):
-                    self._call(half, len(half))
-                break
-            if wait is None:
-                for each in batch:
-                    each.error = error
-                break
-        return len(batch)
+        asked = wait_asked_by(error)
+        further: list[FurtherAttempt[_Outcome]] = node._further_attempts(error, number, batch, asked)
+        self._away_until = SYSTEM_CLOCK.now() + max([asked, *(each.wait for each in further)])
+        return further
 
     def _admitted(self, batch: list[_Outcome], least: int) -> int:
         """Wait until a call may begin, and return how many items it may have."""

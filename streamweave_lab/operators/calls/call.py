@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence, Sized
 from inspect import isawaitable
 from itertools import islice
-from typing import Any, Literal
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from pydantic import BaseModel
 
@@ -27,8 +27,20 @@ from streamweave_lab.operators.calls.rate import Rate
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.function_base import is_async
 
+M = TypeVar("M")
+
 _NOT_ABOUT_ITEMS = (401, 402, 407, 429, 503, 529)
 """HTTP statuses for which no item is to blame: the key or the account is wrong, or the server is overloaded."""
+
+
+class FurtherAttempt(NamedTuple, Generic[M]):
+    """A call that follows a failed one."""
+
+    members: list[M]
+    number: int = 1
+    """Which attempt it is for these items."""
+    wait: float = 0.0
+    """The seconds until it is due."""
 
 
 class Call(Step[I_contra, O_co], Attempting):
@@ -164,15 +176,20 @@ class Call(Step[I_contra, O_co], Attempting):
         arguments = super()._tunable_arguments() | {"rate": self.rate}
         return arguments | {"batch": self.batch} if self.batch else arguments
 
-    def _after_failure(self, error: BaseException, attempts_made: int, items: int) -> float | Literal["halve"] | None:
-        """Count a failed call. Return the seconds until the next attempt, "halve", or None to refuse its items."""
-        may_halve = self._splits_batches and items > 1 and not isinstance(error, NotAwaitedError | SetAsideError)
-        is_throttled = verdict_of_client(error) and (status_of(error) or 0) < 500  # as a 429 in another form
-        if not may_halve or status_of(error) in _NOT_ABOUT_ITEMS or is_throttled:
-            return self._wait_after(error, attempts_made)
-        if self._errors == (Exception,) and not transient(error):  # the halves are its further attempts
-            attempts_made = self._attempts
-        return self._wait_after(error, attempts_made) or "halve"
+    def _further_attempts(
+        self, error: BaseException, number: int, members: list[M], asked: float
+    ) -> list[FurtherAttempt[M]]:
+        """Count a failed attempt, and return those that follow it: one, two halves, or none if its items are refused.
+
+        `members` stand for its items, and `asked` are the seconds of its Retry-After, if any.
+        """
+        may_halve = self._splits_batches and len(members) > 1 and _may_be_about_items(error)
+        if may_halve and self._errors == (Exception,) and not transient(error):  # the halves are its further attempts
+            number = self._attempts
+        if (wait := self._wait_after(error, number)) is not None:
+            return [FurtherAttempt(members, number + 1, asked or wait)]
+        half = len(members) // 2
+        return [FurtherAttempt(members[:half]), FurtherAttempt(members[half:])] if may_halve else []
 
     def _argument(self, items: list[Any]) -> Any:
         """Return what the function gets for the items of one call."""
@@ -194,6 +211,13 @@ class Call(Step[I_contra, O_co], Attempting):
             f"the function of {self.name} got a batch of {how_many(items, 'item')} and returned {returned}; "
             f"return a list with one result for each item, in the same order"
         )
+
+
+def _may_be_about_items(error: BaseException) -> bool:
+    """Return whether an item of the batch may be to blame for an error."""
+    status = status_of(error) or 0
+    is_throttled = verdict_of_client(error) and status < 500  # as a 429 in another form
+    return not (is_throttled or status in _NOT_ABOUT_ITEMS or isinstance(error, NotAwaitedError | SetAsideError))
 
 
 def _is_like_a_list(answer: Any) -> bool:

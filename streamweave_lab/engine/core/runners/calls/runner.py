@@ -384,25 +384,18 @@ class CallRunner(OvertakingRunner):
         """Obey the Retry-After of a failed attempt. Return whether its items get another one."""
         now = self.core.clock.now()
         asked = wait_asked_by(failed.error)
+        really_wait(asked)
         if asked > _LONG_WAIT_SECONDS:
             self._announce_wait(asked, now)
         if asked:
             self._away_until = max(self._away_until, now + asked)
             self._slow_start_calls = 1
-        members = failed.members
-        wait = self.node._after_failure(failed.error, failed.number, len(members))
-        really_wait(asked)
-        if wait == "halve":
-            self._rest(_Attempt(members[: len(members) // 2], 1), now)
-            self._rest(_Attempt(members[len(members) // 2 :], 1), now)
-        elif wait is not None:
+        further = self.node._further_attempts(failed.error, failed.number, failed.members, asked)
+        for members, number, wait in further:
             really_wait(wait)
-            self._rest(_Attempt(members, failed.number + 1), now + (asked or wait))
-        return wait is not None
-
-    def _rest(self, attempt: _Attempt, due: float) -> None:
-        self._last_retry = max(self._last_retry, due)
-        heappush(self._resting, (due, next(self._serial), attempt))
+            self._last_retry = max(self._last_retry, now + wait)
+            heappush(self._resting, (now + wait, next(self._serial), _Attempt(members, number)))
+        return bool(further)
 
     def _announce_wait(self, asked: float, now: float) -> None:
         """Report a long Retry-After. Scripts and cells print only the first one, and those that are much longer."""
