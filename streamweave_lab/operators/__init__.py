@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.expect import Expect
     from streamweave_lab.operators.keyed.keyed_step import KeyedStep, Timer
     from streamweave_lab.operators.keyed.per_key import PerKey
+    from streamweave_lab.operators.keyed.standings import Ranking
     from streamweave_lab.operators.map import Filter, FlatMap, Map, MapAsync
     from streamweave_lab.operators.map_batches.node import MapBatches
     from streamweave_lab.operators.reduce import Reduce
@@ -40,7 +41,7 @@ if TYPE_CHECKING:
     from streamweave_lab.operators.set_time import SetTime
     from streamweave_lab.operators.sinks import Collect, Count, ForEach, Latest
     from streamweave_lab.operators.take import Deduplicate, Sample, Take
-    from streamweave_lab.operators.top_k import Ranking, TopK
+    from streamweave_lab.operators.top_k import TopK
     from streamweave_lab.operators.windows.folds.folds import (
         Fold,
         WindowResult,
@@ -145,10 +146,11 @@ _NAMES_BY_MODULE = {
     "map": ("Filter", "FlatMap", "Map", "MapAsync"),
     "combining.merge": ("Merge", "Zip"),
     "keyed.per_key": ("PerKey",),
+    "keyed.standings": ("Ranking",),
     "replay.replay": ("Replay",),
     "reduce": ("Reduce",),
     "rolling.rolling": ("Rolling", "previous"),
-    "top_k": ("Ranking", "TopK"),
+    "top_k": ("TopK",),
     "calls.call": ("Call",),
     "calls.failures": ("transient",),
     "calls.rate": ("Rate",),

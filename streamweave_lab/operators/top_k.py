@@ -1,14 +1,15 @@
-"""TopK, which keeps the best items of every key, and Ranking, which it sends."""
+"""TopK, which keeps the best items of every key.
+
+A TopK keeps only `k` items of a key. If items replace each other, it leaves them to `keyed/players.py`.
+"""
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
-from contextlib import suppress
-from itertools import islice, pairwise
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from math import inf
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, overload
 
 from typing_extensions import TypeVar
 
@@ -20,7 +21,7 @@ from streamweave_lab.graph.checks.user_functions import function_name
 from streamweave_lab.graph.facts import Facts, Read, StateFacts
 from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, names_of, picker
 from streamweave_lab.graph.fields.uses import Use
-from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of, with_times
+from streamweave_lab.graph.items.stopping import each_item, item_failure
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import I_contra
 from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
@@ -36,29 +37,23 @@ from streamweave_lab.operators.deep_copies.copies import returns_copy
 from streamweave_lab.operators.deep_copies.restoring import own_dict, used_up
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.dealing import Deal
-from streamweave_lab.operators.keyed.expiry import ExpireBy, dealt_ages, keyed_state
+from streamweave_lab.operators.keyed.expiry import ExpireBy, keyed_state
 from streamweave_lab.operators.keyed.on_columns.node import KeyedOnColumns
+from streamweave_lab.operators.keyed.players import Players, dealt_players, three_parts
 from streamweave_lab.operators.keyed.running_results import SendsRunningResults
-from streamweave_lab.operators.keyed.standings import Entry, Standings
-from streamweave_lab.operators.keyed.table import KeyedTable, StateTable
-from streamweave_lab.operators.newest.key_times import NO_ITEM, dealt_times
+from streamweave_lab.operators.keyed.standings import Ranking
+from streamweave_lab.operators.keyed.table import StateTable
 from streamweave_lab.operators.newest.node import KeepsNewest
-from streamweave_lab.operators.newest.rule import Newest, is_deletion
+from streamweave_lab.operators.newest.rule import Newest
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.windows.on_columns.few_rows import times_for
 
 if TYPE_CHECKING:
     from streamweave_lab.operators.keyed.on_columns.batch import KeyedBatch
 
-T = TypeVar("T", bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
 
-
-class Ranking(NamedTuple, Generic[K, T]):
-    """The best items of one key so far, the best first."""
-
-    key: K
-    items: tuple[T, ...]
+_NUMBERS = frozenset((int, float))
 
 
 class TopK(
@@ -99,6 +94,8 @@ class TopK(
     """
 
     _unique: Callable[[Any], Any] | None = None
+    _players: Players | None = None
+    """None unless the node is open, and its items replace each other."""
     _notes_ties = False
 
     @overload
@@ -194,40 +191,33 @@ class TopK(
 
     def _ranked_state(self) -> StateFacts:
         if self._incoming_changes:
-            return StateFacts(lambda: len(self._newest), "row", keeps_for=inf)
+            return StateFacts(self._count_players, "row", keeps_for=inf)
         if self._unique is None:
             return keyed_state(self, gathers=self._key is not no_key)
-        return StateFacts(
-            lambda: len(self._newest),
-            "item",
-            None if self._idle_key_seconds else "give it expire_after=",
-            self._idle_key_seconds or 0.0,
-        )
+        remedy = None if self._idle_key_seconds else "give it expire_after="
+        return StateFacts(self._count_players, "item", remedy, self._idle_key_seconds or 0.0)
+
+    def _count_players(self) -> int:
+        return len(self._players.newest) if self._players else 0
 
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
         # For each key two parallel tuples, worst first: the values of `by`, and their items.
         self._best: dict[Any, tuple[tuple[Any, ...], tuple[Any, ...]]] = self._keep_by_key({})
-        self._newest = KeyedTable({}, form="items")
-        """With `unique`: the entry of each (key, player). It is flat, so that a checkpoint writes only changed ones."""
-        self._standings: dict[Any, Standings] = {}
-        """The same entries by key, in order."""
-        self._tie_breaker = 0
-        self._unsent_rankings: list[tuple[Ranking[Any, Any], Any]] = []
-        """With `unique`: the changed rankings of this turn, each with its event time."""
-        self._last_item_time: float | None = None
-        self._begin_with_times({})
+        self._players = Players(self, {}, {}) if self._unique else None
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Send a ranking for each item that enters one."""
         self._notes_ties = wants_ties()
-        if self._incoming_changes:
-            self._take_changes(batch)
-            return
-        if self._unique:
-            self._take_players(batch, self._unique)
-            return
+        if self._players is None:
+            self._take_best(batch)
+        elif self._incoming_changes:
+            self._players.take_changes(batch)
+        else:
+            self._players.take_items(batch)
+
+    def _take_best(self, batch: Batch) -> None:
         out: list[Ranking[Any, Any]] = []
         indexes: list[int] = []
         key_of = self._touching_keys(self._key, batch.times)
@@ -242,89 +232,17 @@ class TopK(
                 indexes.append(index)
         self.send("out", out, [batch.times[index] for index in indexes] if batch.times else None)
 
-    def _take_players(self, batch: Batch, player_of: Callable[[Any], Any]) -> None:
-        """Do what `on_batch` does, with `unique`. Ages and times are kept for each pair of a key and a player."""
-        watch = self._older_items if batch.times and self._older_items else None
-        is_plain = self._newest_rule.is_plain and self._key_ages is None
-        pairs: list[Any] = []
-        times: list[Any] = []
-        for item, time in with_times(self, batch.items, batch.times):
-            try:
-                key, player = pair = self._key(item), player_of(item)
-                if type(player) in NOT_VALUES:
-                    check_value(self, "unique", player)
-                ranking = self._enter(key, item, player) if is_plain else self._apply_change(pair, item, time)
-            except item_failure() as error:
-                self.reject(item, error, time)
-                continue
-            if ranking is not None:
-                self._unsent_rankings.append((ranking, time))
-            if watch is not None:
-                pairs.append(pair)
-                times.append(time)
-        if watch is not None:
-            watch.note(pairs, times)
-        if batch.times:
-            self._last_item_time = float(batch.times[-1])
-        self._send_rankings()
-
-    def _take_changes(self, batch: Batch) -> None:
-        """Move, replace or remove the row of each change. A row that cannot be ranked loses its place."""
-        for change, time in with_times(self, batch.items, batch.times):
-            old_keys, new_keys, rankings = [], [], []
-            with suppress(Exception):  # then it has failed for the same row before, which got no place
-                old_keys = [] if change.before is None else [*{self._key(change.before)}]
-            try:
-                if change.after is not None:
-                    rankings.append(self._enter(key := self._key(change.after), change.after, change.key))
-                    new_keys.append(key)
-            except item_failure() as error:
-                self.reject(change, error, time)
-                if stopper_of(self).has_stopped:  # the run that continues gets the whole change again
-                    break
-            rankings[:0] = [self._replace_item(key, change.key, None, None) for key in old_keys if key not in new_keys]
-            self._unsent_rankings += [(ranking, time) for ranking in rankings if ranking is not None]
-        self._send_rankings()
-
-    def _apply_change(self, pair: tuple[Any, Any], item: Any, time: float | None) -> Ranking[Any, Any] | None:
-        """Do what `_enter` does, by `expire_after`, `newest` and `delete`."""
-        key, player = pair
-        if self._event_expiry:  # other players leave first, as if the watermark before this item had come by itself
-            self._event_expiry.make_room(getattr(time, "watermark", -inf))
-        self._use_key(pair, time)
-        deletes = is_deletion(self, self._delete_if, item)
-        entries = self._newest.values
-        stored = entries[pair][-1] if pair in entries else NO_ITEM
-        if self._key_times and not self._key_times.counts(pair, item, time, stored, deletes=deletes):
-            return None
-        ranking = self._replace_item(key, player, None, item) if deletes else self._enter(key, item, player)
-        if self._key_times:
-            self._key_times.note(pair, item, time, deletes=pair not in entries)  # a missing `by` deletes too
-        return ranking
-
     def advanced(self, frontier: float) -> None:
         """Forget what has been idle for too long in event time, and send each ranking that this changes."""
         super().advanced(frontier)
-        if self._unique and self._event_expiry:
-            do_in_turns(self, self._sending_expired())
+        if self._players and self._event_expiry:
+            do_in_turns(self, self._players.sending_expired())
 
     def woken(self, now: float) -> None:
         """Forget what has been idle for too long by the clock, and send the changed ranking of each key."""
         super().woken(now)
-        if self._unique and self._key_expiry:
-            do_in_turns(self, self._sending_expired())
-
-    def _sending_expired(self) -> Iterator[None]:
-        """Send the rankings once the expiry, which may take several turns, is done."""
-        if self._key_expiry:  # these players have left at the same moment
-            self._unsent_rankings = [*{entry[0].key: entry for entry in self._unsent_rankings}.values()]
-        self._send_rankings()
-        yield
-
-    def _send_rankings(self) -> None:
-        unsent, self._unsent_rankings = self._unsent_rankings, []
-        times = [time for _, time in unsent]
-        self.send("out", [ranking for ranking, _ in unsent], None if None in times else times)
+        if self._players and self._key_expiry:
+            do_in_turns(self, self._players.sending_expired())
 
     def _fields_needed(self) -> frozenset[str] | str:
         if self._unique is not None:
@@ -343,104 +261,56 @@ class TopK(
         self.on_batch("in", Batch(columns.tolist(), times_for(self, times)))
 
     def _state_views(self) -> Iterable[StateView]:
-        return (StateView(self._standings, _describe_standings),) if self._unique else super()._state_views()
+        return (self._players.view(),) if self._players else super()._state_views()
 
     def _describe_stored(self, stored: Any) -> Held:
         """Describe the ranking of a key, for users who inspect the state."""
         _, items = stored
         return Held(Items("in", reversed(items)), items=len(items))
 
-    def _enter(self, key: Any, item: Any, player: Any = None) -> Ranking[Any, Any] | None:
-        """Put an item into the ranking of its key.
-
-        Return the new ranking, or None if the best items stay the same.
-        """
+    def _value_of(self, key: Any, item: Any) -> Any:
+        """Return the value by which an item is ranked; None if a named field is missing. Raise if it has no order."""
         value = self._by(item)
-        if value is None and expression_of(self._by) is not None:  # a missing value of a named field
-            return self._replace_item(key, player, None, item) if self._unique else None
+        if value is None and expression_of(self._by) is not None:
+            return None
         if type(key) in NOT_VALUES:
             check_value(self, "key", key)
+        if type(value) in _NUMBERS and value == value:  # the usual case, which needs no further check
+            return value
         if type(value) in NOT_VALUES:
             check_value(self, "by", value)
         check_order(value)
-        values, items = self._best.get(key, ((), ()))
         # Numbers that were read as text sort wrongly ("10" < "9"), and the user is warned of that.
-        if type(value) is str and values and may_be_mistaken_text(self._by):
-            for ranked_value in (values[0], values[-1]):
+        if type(value) is str and key in self._best and may_be_mistaken_text(self._by):
+            values, _ = self._best[key]
+            for ranked_value in values[:1] + values[-1:]:
                 warn_if_texts_misordered(f"by={function_name(self._by)}", value, ranked_value)
-        if self._unique:
-            return self._replace_item(key, player, value, item)
-        if len(values) == self._k and not values[0] < value:
-            if self._notes_ties and value == values[0]:
-                note_tie(item, items[0])
+        return value
+
+    def _enter(self, key: Any, item: Any) -> Ranking[Any, Any] | None:
+        """Put an item into the ranking of its key. Return the new ranking; None if the best items stay the same."""
+        if (value := self._value_of(key, item)) is None:
             return None
+        values, items = self._best.get(key, ((), ()))
+        is_too_low = len(values) == self._k and not values[0] < value
         # Worst first. Of equal items the earlier ones are better, so the new one goes before them.
-        index = bisect_left(values, value)
+        index = 0 if is_too_low else bisect_left(values, value)
         if self._notes_ties and index < len(values) and value == values[index]:
             note_tie(item, items[index])
+        if is_too_low:
+            return None
         values = (*values[:index], value, *values[index:])[-self._k :]
         items = (*items[:index], item, *items[index:])[-self._k :]
         self._key_table.set(key, (values, items))
         return Ranking(key, items[::-1])
 
-    def _replace_item(self, key: Any, player: Any, value: Any, item: Any) -> Ranking[Any, Any] | None:
-        """Do what `_enter` does, and remove the player's earlier item. With the value None, only remove that."""
-        old = self._newest.values.get((key, player))
-        new = None
-        if value is not None:
-            self._tie_breaker -= 1
-            new = (value, self._tie_breaker, player, item)
-            self._standings_of(key).add(new)  # first, because it may raise
-            self._newest.set((key, player), new)
-        elif not self._newest.remove((key, player)):
-            return None
-        standings = self._standings[key]
-        # Both items are in the standings now, so the ranking changes only if one of them is among the best.
-        is_changed = any(entry is old or entry is new for entry in islice(standings, self._k))
-        if old is not None:
-            standings.remove(old)
-        if self._notes_ties and _has_tie(islice(standings, self._k + 1)):  # the next one may be as good as the last
-            note_tie()
-        if not is_changed:
-            return None
-        best = [*islice(standings, self._k)][::-1]
-        items = tuple([item for _, _, _, item in best])
-        self._key_table.set(key, (tuple([value for value, _, _, _ in best]), items))
-        if not items:
-            self._key_table.remove(key)
-            del self._standings[key]
-        return Ranking(key, items[::-1])
-
-    def _standings_of(self, key: Any) -> Standings:
-        if key not in self._standings:
-            self._standings[key] = Standings()
-        return self._standings[key]
-
     def _drop_idle_key(self, key: Any) -> bool:
         """Forget a key; with `unique`, a pair of a key and a player."""
-        if not self._unique:
-            return super()._drop_idle_key(key)
-        if key not in self._newest.values:
-            return False
-        if self._key_times:
-            self._key_times.times.remove(key)
-        if (ranking := self._replace_item(key[0], key[1], None, None)) is not None:
-            self._unsent_rankings.append((ranking, self._time_of_expiry(key)))
-        return True
-
-    def _time_of_expiry(self, pair: Any) -> float | None:
-        """Return the event time of the ranking that an idle player leaves. It is not behind the watermark."""
-        if self._event_expiry:
-            return self._event_expiry.deadline_of(pair)
-        frontier: float = getattr(self._outbox, "frontier", -inf)
-        return frontier if frontier > -inf else self._last_item_time
+        return self._players.drop(key) if self._players else super()._drop_idle_key(key)
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
-        timers_of = super()._timers_of
-        if not self._unique:
-            return timers_of(key)
-        best = islice(self._standings.get(key, ()), self._k)
-        return [due for _, _, player, _ in best for due in timers_of((key, player))]
+        timed = self._players.best_pairs(key) if self._players else [key]
+        return [due for timers in map(super()._timers_of, timed) for due in timers]
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
@@ -464,30 +334,14 @@ class TopK(
 
         If players have ages or event times, a dict with those is the third entry.
         """
-        if not self._unique:
-            return self._table_with_ages()
-        of_players = self._key_times.snapshot() if self._key_times else {}
-        if self._key_ages:
-            of_players["ages"] = self._key_ages.snapshot()
-        return [self._key_table, self._newest, of_players] if of_players else [self._key_table, self._newest]
+        return [self._key_table, *self._players.snapshot()] if self._players else self._table_with_ages()
 
     def _state_tables(self) -> Sequence[StateTable]:
-        return (*super()._state_tables(), self._newest) if self._unique else super()._state_tables()
+        return (*super()._state_tables(), self._players.newest) if self._players else super()._state_tables()
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        if not any(isinstance(state, list) for state in states):
-            return super()._dealt(states, deal)
-        all_best, all_newest, of_players = zip(*map(_three_parts, states), strict=True)
-        by_pair = Deal(deal.shards, lambda pair: deal.shard_of(pair[0]))
-        best = deal.dicts(all_best)
-        newest = by_pair.lists(all_newest, itemgetter(0))
-        if not any(of_players):
-            return {shard: [best[shard], newest[shard]] for shard in deal.shards}
-        times = dealt_times(of_players, by_pair)
-        if all("ages" in each for each in of_players):
-            for shard, ages in dealt_ages([each["ages"] for each in of_players], by_pair).items():
-                times[shard]["ages"] = ages
-        return {shard: [best[shard], newest[shard], times[shard]] for shard in deal.shards}
+        has_players = any(isinstance(state, list) for state in states)
+        return dealt_players(states, deal) if has_players else super()._dealt(states, deal)
 
     def restore(self, state: Any) -> None:
         """Continue with these items."""
@@ -497,8 +351,8 @@ class TopK(
                     f"{self.name}: its state was made without unique=; leave that out to continue, or give the node "
                     f"another name and pass allow_changed=True to start it without state"
                 )
-            state, newest, of_players = _three_parts(state)
-            self._restore_players(dict(used_up(newest)), of_players)
+            state, newest, of_players = three_parts(state)
+            self._players = Players(self, dict(used_up(newest)), of_players)
         else:
             state = self._load_key_ages(state)
         self._best = self._keep_by_key(own_dict(state))
@@ -507,37 +361,6 @@ class TopK(
                 usable = [pair for pair in zip(values, items, strict=True) if _are_ordered(pair[:1])]
                 usable.sort(key=itemgetter(0))
                 self._best[key] = (tuple(value for value, _ in usable), tuple(item for _, item in usable))
-
-    def _restore_players(self, newest: dict[Any, Any], of_players: dict[str, Any]) -> None:
-        self._begin_with_times(of_players, ((pair, entry[-1]) for pair, entry in reversed(newest.items())))
-        if self._key_ages:
-            self._key_ages.restore(of_players.get("ages"), newest)
-        self._newest = KeyedTable(newest, form="items")
-        self._tie_breaker = min((number for _, number, _, _ in newest.values()), default=0)
-        self._standings = {}
-        for (key, _), entry in newest.items():
-            self._standings_of(key).add(entry)
-
-
-def _three_parts(state: list[Any]) -> list[Any]:
-    """Return the rankings, the entries, and the players' ages and times in a snapshot with `unique`."""
-    if len(state) == 3:
-        return state
-    best, newest = state
-    if not isinstance(best, tuple):
-        return [best, newest, {}]
-    best, (expired, ages) = best  # earlier versions had an age for each key, which its players inherit
-    age_of = dict(ages)
-    ages = sorted(((pair, age_of[pair[0]]) for pair, _ in newest if pair[0] in age_of), key=itemgetter(1))
-    return [best, newest, {"ages": (expired, ages)}]
-
-
-def _has_tie(entries: Iterable[Entry]) -> bool:
-    return any(one[0] == other[0] for one, other in pairwise(entries))
-
-
-def _describe_standings(standings: Standings) -> Held:
-    return Held(Items("in", (item for _, _, _, item in standings)), items=len(standings))
 
 
 def _are_ordered(values: tuple[Any, ...]) -> bool:

@@ -246,7 +246,7 @@ FIRST_NAMES: Final = {
     "operators.windows.folds.folds:bottom": "streamweave_lab.operators.windows.folds.folds:bottom",
     "operators.windows.folds.folds:top": "streamweave_lab.operators.windows.folds.folds:top",
     "graph.changes.row_change:RowChange": "streamweave_lab.graph.changes.row_change:RowChange",
-    "operators.shaping_top:Ranking": "streamweave_lab.operators.top_k:Ranking",
+    "operators.shaping_top:Ranking": "streamweave_lab.operators.keyed.standings:Ranking",
     "operators.shaping_top:TopK": "streamweave_lab.operators.top_k:TopK",
     "operators.waiting:Delay": "streamweave_lab.operators.clocked.delay:Delay",
     "operators.window:Window": "streamweave_lab.operators.windows.window:Window",
@@ -372,7 +372,7 @@ Classes in `errors` and `examples` are not listed, because these modules are pub
 
 _LATER_NAMES: Final = {
     "jupyter.tables.table:Table": "streamweave_lab.jupyter.tables.table:NodeTable",
-    "operators.reduce:Ranking": "streamweave_lab.operators.top_k:Ranking",
+    "operators.reduce:Ranking": "streamweave_lab.operators.keyed.standings:Ranking",
     "operators.reduce:TopK": "streamweave_lab.operators.top_k:TopK",
     "testing.random_nodes:Lead": "streamweave_lab.testing.random_nodes:VertexEdge",
 }

@@ -13,7 +13,7 @@ import streamweave_lab as sw
 from streamweave_lab import TopK
 from streamweave_lab.errors import GraphError, RunFailedError, StateError
 from streamweave_lab.operators.keyed import standings
-from streamweave_lab.operators.top_k import Ranking
+from streamweave_lab.operators.keyed.standings import Ranking
 from streamweave_lab.testing import Drive
 from tests.messages import wording
 

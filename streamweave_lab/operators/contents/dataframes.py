@@ -39,8 +39,8 @@ from streamweave_lab.operators.collected.items import CollectedItems
 from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.state_views import WithStateViews, rows_of
 from streamweave_lab.operators.deep_copies.copies import copy_state
+from streamweave_lab.operators.keyed.standings import Ranking
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.top_k import Ranking
 from streamweave_lab.operators.windows.folds.folds import WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import as_datetime
 from streamweave_lab.operators.windows.window_state import Pane

@@ -1,4 +1,4 @@
-"""Standings: the newest item of each player of one ranking, in order. A TopK with `unique=` has one for each key.
+"""Ranking, which a TopK sends, and Standings, from which one with `unique=` takes it: the newest item of each player.
 
 A *player* is a value of `unique`. All are kept, because any may be among the best once others have fallen back. The
 order is a sorted list in short pieces, so a change takes two binary searches and moves only the entries of one piece.
@@ -11,12 +11,24 @@ from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterator
 from itertools import chain
 from operator import itemgetter
-from typing import Any
+from typing import Any, Generic, NamedTuple
+
+from typing_extensions import TypeVar
+
+T = TypeVar("T", bound=Any, default=Any)
+K = TypeVar("K", bound=Any, default=Any)
 
 Entry = tuple[Any, int, Any, Any]
 """A score, a number that is smaller for later items, the player and the item. The first two decide the order."""
 
 _HALF_PIECE = 256
+
+
+class Ranking(NamedTuple, Generic[K, T]):
+    """The best items of one key so far, the best first."""
+
+    key: K
+    items: tuple[T, ...]
 
 
 class Standings:

@@ -35,7 +35,7 @@ from streamweave_lab.helpers.extras import needing
 from streamweave_lab.helpers.showing import show
 from streamweave_lab.operators.contents.dataframes import Table, columns_of, shows_state_views
 from streamweave_lab.operators.contents.tabular import NodeOrigin
-from streamweave_lab.operators.top_k import Ranking
+from streamweave_lab.operators.keyed.standings import Ranking
 from streamweave_lab.operators.windows.folds.folds import WindowResult
 from streamweave_lab.operators.windows.window_state import Pane
 from streamweave_lab.tables_and_charts.cells import is_split, values_of

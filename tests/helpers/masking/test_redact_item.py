@@ -15,7 +15,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.graph.batch import details_of
 from streamweave_lab.graph.items.redaction import redact_item
-from streamweave_lab.operators.top_k import Ranking
+from streamweave_lab.operators.keyed.standings import Ranking
 from tests.helpers.masking.planted import hide_email, hide_in_place
 
 ROW, SHOWN = {"city": "Leeds", "email": "ann@"}, {"city": "Leeds", "email": "…"}
