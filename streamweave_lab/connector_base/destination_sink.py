@@ -33,12 +33,15 @@ from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Sink
+from streamweave_lab.graph.on_columns import as_rows
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.placement import Placement
 from streamweave_lab.state.committing import Committing
 
 OUTPUT = "place of rows"
 """The key in the marks of a sink's snapshot for the result of `_place_of_rows`."""
+_FEWEST_IN_COLUMNS = 24
+"""Fewer rows are encoded more quickly one by one."""
 
 
 class DestinationSink(Sink[Any], Committing):
@@ -95,6 +98,11 @@ class DestinationSink(Sink[Any], Committing):
     def on_batch(self, port: str, batch: Batch) -> None:
         """Turn the items into rows. Those for which that fails leave by the port `error`."""
         self._driver.take(batch)
+
+    def _take_columns(self, columns: Any, times: Any) -> None:
+        """For subclasses that take columns: have the destination's `rows_of_columns` encode them. Raises: NeedsRows."""
+        batch = Batch(columns, times)
+        self._driver.take(as_rows(batch) if len(columns) < _FEWEST_IN_COLUMNS else batch)
 
     def woken(self, now: float) -> None:
         """Forget the rows that were written, reject those that were refused, and write the next."""

@@ -79,6 +79,16 @@ class GivenUp(NamedTuple):
     keeps_rows: bool = False
     """Whether the shards in `states` are only stopped, because their later rows would not come again."""
 
+    @classmethod
+    def of_one_writer(
+        cls, shard: int | None, state: dict[str, Any], *, keeps_rows: bool, is_alone: bool = False
+    ) -> GivenUp:
+        """Return a rollback of the writer that has saved `state`. Unless it `is_alone`, other shards write on."""
+        writer = state["writer"]
+        line = next_line([writer])
+        # With the new line among the saved writers, no writer of another shard counts as a later one.
+        return cls([(shard, state)], [writer] if is_alone else [writer, line], line, keeps_rows)
+
     def is_ours(self, writer: str) -> bool:
         """Return whether a writer has the same root as the saved ones. Otherwise it is of an unrelated run."""
         return root_of(writer) in map(root_of, self.writers)

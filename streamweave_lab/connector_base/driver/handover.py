@@ -154,21 +154,13 @@ def with_new_writer(sink: DestinationSink, state: Any, label: int | None, *, kee
     if not _has_numbered_rows(own):
         return state
     former: _Former = {"state": own, "shard": label, "appends": MOVED in state, "lost": []}
-    given_up = _of_one_writer(former, keeps_rows=keeps_rows)
+    given_up = GivenUp.of_one_writer(label, own, keeps_rows=keeps_rows)
     line = given_up.line if sink._can_undo else ""
     if sink._can_undo:
         former = _rollback({_GIVEN_UP: list(given_up)})
     owes_mode = not own["begun"] and (MOVED not in state or state[MOVED].get("owes mode", False))
     work = {"former": [*_formers_in(state), former], "refused": _refused_in(state), "line": line}
     return {MOVED: work | {"owes mode": owes_mode, "lost commits": True}}
-
-
-def _of_one_writer(former: _Former, *, keeps_rows: bool) -> GivenUp:
-    """Return a rollback of this writer alone."""
-    writer = former["state"]["writer"]
-    line = next_line([writer])
-    # With the new line among the saved writers, no writer of another shard counts as a later one.
-    return GivenUp([(former["shard"], former["state"])], [writer, line], line, keeps_rows)
 
 
 def cut_back_to(lengths: Mapping[str, Any], shards: Sequence[int]) -> dict[int, dict[str, Any]]:
@@ -349,7 +341,7 @@ class SinkHandover:
         if has_later_rows:
             self._tell_of_lost_commits()
         if has_later_rows and sink._can_undo:  # its last file has more rows than `pending` knows
-            self._take_back(_of_one_writer(former, keeps_rows=True))
+            self._take_back(GivenUp.of_one_writer(former["shard"], former["state"], keeps_rows=True))
         else:
             sink._note_finishing(pending)
             self._refused += _write_last_rows(sink, pending)

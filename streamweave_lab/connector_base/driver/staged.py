@@ -20,7 +20,7 @@ from streamweave_lab.connector_base.driver.after_commit import AfterCommit
 from streamweave_lab.connector_base.driver.at_once import tell_of_later_rows
 from streamweave_lab.connector_base.driver.gone_rows import loss_message
 from streamweave_lab.connector_base.driver.handover import tell_of_rollback
-from streamweave_lab.connector_base.lineage import GivenUp, next_line, writer_of_line
+from streamweave_lab.connector_base.lineage import GivenUp, writer_of_line
 from streamweave_lab.errors import StateError, WentBackError
 from streamweave_lab.helpers.showing import how_many
 
@@ -114,11 +114,7 @@ class Staged(AfterCommit):
         self._sink.ask_for_checkpoint()
 
     def _given_up(self, *, keeps_rows: bool) -> GivenUp:
-        writers = [self._state["writer"]]
-        line = next_line(writers)
-        # With the new line among the saved writers, no writer of another shard counts as a later one.
-        own = writers if self._sink._placement is None else [*writers, line]
-        return GivenUp([(None, self._state)], own, line, keeps_rows)
+        return GivenUp.of_one_writer(None, self._state, keeps_rows=keeps_rows, is_alone=self._sink._placement is None)
 
     def check_not_ahead(self) -> None:
         """Do nothing, because `go_back` has dealt with later rows."""

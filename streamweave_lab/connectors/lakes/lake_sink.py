@@ -11,14 +11,12 @@ from typing import TYPE_CHECKING, Any, Literal, Self, cast
 from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.output_paths import check_mode_and_limits
-from streamweave_lab.connectors.files.write.file_sink import FEWEST_IN_COLUMNS
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning
 from streamweave_lab.connectors.files.write.spooled.spools import Limits
 from streamweave_lab.connectors.files.write.staged.destination import StagedDestination
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.edges import ChangeFeed
-from streamweave_lab.graph.on_columns import TakesColumns, as_rows
+from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.helpers.durations import Duration, seconds_if_duration
 
@@ -102,10 +100,6 @@ class LakeSink(DestinationSink, TakesColumns):
         sink = copy(self)
         sink._shard_count = len(shards)
         return sink
-
-    def _take_columns(self, columns: Any, times: Any) -> None:
-        batch = Batch(columns, times)
-        self._driver.take(as_rows(batch) if len(columns) < FEWEST_IN_COLUMNS else batch)
 
     def _check_before_replacing(self) -> None:
         cast(StagedDestination, self.destination()).check_before_replacing()

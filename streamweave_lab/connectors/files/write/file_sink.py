@@ -41,11 +41,10 @@ from streamweave_lab.connectors.files.write.partitioned.notes import notes_of, p
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning, warn_of_braces
 from streamweave_lab.connectors.files.write.replacement import Replacement
 from streamweave_lab.errors import GraphError, StateError
-from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.on_columns import TakesColumns, as_rows
+from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.placement import Placement
 from streamweave_lab.helpers.durations import Duration, seconds_if_duration
 from streamweave_lab.helpers.showing import some_of
@@ -57,8 +56,6 @@ if TYPE_CHECKING:
 _FIRST_DATE = 10_000
 """From here on, a number in the name of somebody else's file is taken for a date, and not mentioned."""
 _MAX_NAMES = 3
-FEWEST_IN_COLUMNS = 24
-"""Fewer rows are encoded more quickly one by one."""
 
 
 class FileSink(DestinationSink, TakesColumns):
@@ -215,11 +212,6 @@ class FileSink(DestinationSink, TakesColumns):
         destination: Any = self.destination()
         with explain_errors(self._full_path(), "written"):
             destination.give_up_gone_rows(state)
-
-    def _take_columns(self, columns: Any, times: Any) -> None:
-        """Have the destination's `rows_of_columns` encode a batch. Raises: NeedsRows."""
-        batch = Batch(columns, times)
-        self._driver.take(as_rows(batch) if len(columns) < FEWEST_IN_COLUMNS else batch)
 
     def _as_it_was_on(self, shard: int | None) -> Self:
         """Return a copy of this sink with the path that it has on `shard`, or in one place if `shard` is None."""
