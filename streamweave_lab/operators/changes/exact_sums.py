@@ -14,7 +14,7 @@ from math import inf, isinf, nan, sqrt
 from operator import index
 from typing import Any
 
-from streamweave_lab.operators.windows.folds.arithmetic import not_a_number
+from streamweave_lab.operators.windows.folds.arithmetic import as_float, not_a_number
 
 Totals = dict[str, tuple[int, Any]]
 """By kind of number: how many there are, and their total. It is never changed in place."""
@@ -60,14 +60,8 @@ def _kind_and_number(owner: str, value: Any) -> tuple[str, Any]:
             return "decimal", value
         if hasattr(value, "__index__"):  # a bool, or an integer of NumPy
             return "int", index(value)
-        value = _as_float(owner, value)
+        value = as_float(owner, value)
     return (repr(value), 0) if isinf(value) else ("float", _multiples(value))
-
-
-def _as_float(owner: str, value: Any) -> float:
-    if not hasattr(value, "__float__") or isinstance(value, str | bytes):  # `float` would parse text
-        raise not_a_number(owner, value)
-    return float(value)
 
 
 def _multiples(value: float) -> int:
@@ -113,7 +107,7 @@ def _quotient(numerator: int, denominator: int) -> float:
 def moments_with(owner: str, moments: Moments, value: Any, sign: int) -> Moments:
     """Do what `with_value` does, for a deviation."""
     count, infinite, total, squares = moments
-    number = _as_float(owner, value)
+    number = as_float(owner, value)
     if count + sign < 0:
         raise NeverAddedError
     if isinf(number):

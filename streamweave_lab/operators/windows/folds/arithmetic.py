@@ -46,6 +46,13 @@ class Arithmetic(NamedTuple):
     """Raises if `take` would, but changes nothing. Only accumulators that change in place need it."""
 
 
+def as_float(owner: str, value: Any) -> float:
+    """Return any kind of number as a float. Raises: TypeError for other values."""
+    if not hasattr(value, "__float__") or isinstance(value, str | bytes):  # `float` would parse text
+        raise not_a_number(owner, value)
+    return float(value)
+
+
 def not_a_number(owner: str, value: object) -> TypeError:
     """Return the error for a value that `owner` cannot calculate with."""
     if isinstance(value, str | bytes):
@@ -162,15 +169,10 @@ With squares of the values themselves, rounding would swallow the spread of larg
 def deviating(owner: str) -> Arithmetic:
     """Return the arithmetic of the standard deviation of a sample."""
 
-    def number(value: Any) -> float:
-        if not hasattr(value, "__float__") or isinstance(value, str | bytes):  # `float` would parse text
-            raise not_a_number(owner, value)
-        return float(value)
-
     def plus(accumulator: _Moments, value: Any) -> _Moments:
         n, shift, total, squares = accumulator
         if type(value) is not float:
-            value = number(value)
+            value = as_float(owner, value)
         if not n:
             shift = value
         difference = value - shift
@@ -179,9 +181,9 @@ def deviating(owner: str) -> Arithmetic:
     def take(accumulator: _Moments, values: list[Any]) -> _Moments:
         n, shift, total, squares = accumulator
         if not n:
-            shift = number(values[0])
+            shift = as_float(owner, values[0])
         for value in values:
-            difference = (value if type(value) is float else number(value)) - shift
+            difference = (value if type(value) is float else as_float(owner, value)) - shift
             total += difference
             squares += difference * difference
         return n + len(values), shift, total, squares
@@ -239,9 +241,10 @@ def extreme(owner: str | None, *, greatest: bool) -> Arithmetic:
     return Arithmetic(None, plus, take, merge=lambda one, other: one if other is None else plus(one, other))
 
 
-def item_with(owner: str | None, pick: Callable[[Any], Any] | None, *, greatest: bool) -> Arithmetic:
+def item_with(
+    owner: str | None, pick: Callable[[Any], Any] | None, *, greatest: bool, later_wins_tie: bool = False
+) -> Arithmetic:
     """Return the arithmetic that keeps the greatest or least of pairs `(value, item)`, and gives `pick(item)`."""
-    beats, loses = (gt, lt) if greatest else (lt, gt)
 
     def plus(kept: Any, pair: tuple[Any, Any]) -> Any:
         if type(pair[0]) is not float:
@@ -250,13 +253,13 @@ def item_with(owner: str | None, pick: Callable[[Any], Any] | None, *, greatest:
             if pick is not None:
                 pick(pair[1])  # so that a misspelt name fails now, and not when the window ends
             return pair
-        if loses(pair[0], kept[0]):  # most do, and need only this comparison
-            return kept
-        if beats(pair[0], kept[0]):
-            return pair
+        if pair[0] > kept[0]:
+            return pair if greatest else kept
+        if pair[0] < kept[0]:
+            return kept if greatest else pair
         if wants_ties():
             note_tie(pair[1], kept[1])
-        return kept
+        return pair if later_wins_tie else kept
 
     def result(kept: Any) -> Any:
         if kept is None:
@@ -264,6 +267,12 @@ def item_with(owner: str | None, pick: Callable[[Any], Any] | None, *, greatest:
         return kept[1] if pick is None else pick(kept[1])
 
     return Arithmetic(None, plus, lambda kept, pairs: reduce(plus, pairs, kept), result)
+
+
+def in_order(owner: str | None, *, last: bool) -> Arithmetic:
+    """Return the arithmetic that keeps the first or last of pairs `(by, value)`, as for `sw.first(…, by=…)`."""
+    how = item_with(owner, None, greatest=last, later_wins_tie=last)
+    return how._replace(merge=lambda one, other: one if other is None else how.add(one, other))
 
 
 def best_items(owner: str | None, n: int, pick: Callable[[Any], Any] | None, *, greatest: bool) -> Arithmetic:
@@ -287,31 +296,6 @@ def best_items(owner: str | None, n: int, pick: Callable[[Any], Any] | None, *, 
         return [item if pick is None else pick(item) for _, item in kept]
 
     return Arithmetic((), plus, lambda kept, pairs: reduce(plus, pairs, kept), result)
-
-
-def in_order(owner: str | None, *, last: bool) -> Arithmetic:
-    """Return the arithmetic that keeps the first or last of pairs `(by, value)`, as for `sw.first(…, by=…)`."""
-
-    def plus(kept: Any, pair: tuple[Any, Any]) -> Any:
-        if type(pair[0]) is not float:
-            _check_comparable(owner, pair[0], None if kept is None else kept[0])
-        if kept is None:
-            return pair
-        if pair[0] > kept[0]:
-            return pair if last else kept
-        if pair[0] < kept[0]:
-            return kept if last else pair
-        if wants_ties():
-            note_tie(pair[1], kept[1])
-        return pair if last else kept
-
-    def merge(one: Any, other: Any) -> Any:
-        return one if other is None else plus(one, other)
-
-    def result(kept: Any) -> Any:
-        return None if kept is None else kept[1]
-
-    return Arithmetic(None, plus, lambda kept, pairs: reduce(plus, pairs, kept), result, merge)
 
 
 def _with_value(accumulator: set[Any], value: Any) -> set[Any]:
