@@ -24,6 +24,7 @@ from types import FunctionType, MemberDescriptorType, NoneType
 from typing import Any
 
 from streamweave_lab.helpers.masking.hiding import hide_undeclared
+from streamweave_lab.helpers.platforms.hosts import styled
 
 # --- Values and errors: these functions never raise, and take no longer than the text they return needs ---
 
@@ -425,15 +426,30 @@ def raised_where(place: str) -> str:
 # --- Small tables ---
 
 
-def text_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+class PrintsAsTable:
+    """Prints its `_table` as text, and in a notebook as HTML. A dataclass needs `repr=False` for that."""
+
+    def __repr__(self) -> str:
+        return _text_table(*self._table())
+
+    @styled
+    def _repr_html_(self) -> str:
+        return _html_table(*self._table())
+
+    def _table(self) -> tuple[str, Sequence[str], Sequence[Sequence[str]]]:
+        """Return the sentence, the header and the rows."""
+        raise NotImplementedError  # each subclass defines it
+
+
+def _text_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     """Return a sentence, and below it the rows in aligned columns, if there are any."""
     table = [header, *rows] if rows else []
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     return "\n".join([summary, *("  ".join(map(str.ljust, row, widths)).rstrip() for row in table)])
 
 
-def html_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """Return the same as `text_table`, for a notebook."""
+def _html_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """Return the same as `_text_table`, for a notebook."""
     from html import escape  # only notebooks need it
 
     def line(tag: str, cells: Sequence[str]) -> str:

@@ -6,8 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from streamweave_lab.helpers.platforms.hosts import styled
-from streamweave_lab.helpers.showing import how_many, html_table, instant, printable_line, text_table
+from streamweave_lab.helpers.showing import PrintsAsTable, how_many, instant, printable_line
 
 
 @dataclass(frozen=True)
@@ -35,20 +34,13 @@ class LetterGroup:
 
 
 @dataclass(frozen=True, repr=False)
-class Letters:
+class Letters(PrintsAsTable):
     """What a DeadLetters node holds, in groups, the largest first. It prints as a table."""
 
     node: str
     count: int = 0
     """All letters. Those of a shard that has ended are in no group; `run[node]` has them."""
     groups: tuple[LetterGroup, ...] = ()
-
-    def __repr__(self) -> str:
-        return text_table(*self._table())
-
-    @styled
-    def _repr_html_(self) -> str:
-        return html_table(*self._table())
 
     def _table(self) -> tuple[str, Sequence[str], list[Sequence[str]]]:
         summary = f"{self.node} has {how_many(self.count, 'dead letter') if self.count else 'no dead letters'}"

@@ -10,8 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.helpers.extras import needing
-from streamweave_lab.helpers.platforms.hosts import styled
-from streamweave_lab.helpers.showing import cut_to, did_you_mean, html_table, some_of, text_table
+from streamweave_lab.helpers.showing import PrintsAsTable, cut_to, did_you_mean, some_of
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -79,7 +78,7 @@ class FieldDescription:
 
 
 @dataclass(frozen=True, repr=False)
-class Description:
+class Description(PrintsAsTable):
     """The data that has passed a port. It prints as a table, and `description["price"]` is one of its rows."""
 
     port: str
@@ -140,13 +139,6 @@ class Description:
             for field in self.fields
         ]
         return pd.DataFrame(rows, columns=["field", *columns[:-1], "25%", "50%", "75%", "commonest"]).set_index("field")
-
-    def __repr__(self) -> str:
-        return text_table(*self._table())
-
-    @styled
-    def _repr_html_(self) -> str:
-        return html_table(*self._table())
 
     def _table(self) -> tuple[str, Sequence[str], list[Sequence[str]]]:
         summary = self.summary

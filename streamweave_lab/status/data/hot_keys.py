@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from streamweave_lab.helpers.platforms.hosts import styled
-from streamweave_lab.helpers.showing import html_table, text_table
+from streamweave_lab.helpers.showing import PrintsAsTable
 from streamweave_lab.status.data.description import share_text
 
 
@@ -23,7 +22,7 @@ class HotKey:
 
 
 @dataclass(frozen=True, repr=False)
-class HotKeys:
+class HotKeys(PrintsAsTable):
     """The ten keys of a node that got the most items, the hottest first. It prints as a table."""
 
     node: str
@@ -36,13 +35,6 @@ class HotKeys:
     distinct: int = 0
     """How many different keys these had."""
     seconds: float = 0.0
-
-    def __repr__(self) -> str:
-        return text_table(*self._table())
-
-    @styled
-    def _repr_html_(self) -> str:
-        return html_table(*self._table())
 
     def _table(self) -> tuple[str, Sequence[str], list[Sequence[str]]]:
         columns = 2 if all(each.shard is None for each in self.keys) else 3

@@ -6,13 +6,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from streamweave_lab.helpers.platforms.hosts import styled
-from streamweave_lab.helpers.showing import duration, how_many, html_table, instant, printable_line, some_of, text_table
+from streamweave_lab.helpers.showing import PrintsAsTable, duration, how_many, instant, printable_line, some_of
 from streamweave_lab.status.incidents.incident import IncidentStatus, Mute
 
 
 @dataclass(frozen=True, repr=False)
-class Incidents(Sequence[IncidentStatus]):
+class Incidents(PrintsAsTable, Sequence[IncidentStatus]):
     """Incidents, open and ended, the newest first. It is a sequence, and prints as a table."""
 
     incidents: tuple[IncidentStatus, ...] = ()
@@ -22,13 +21,6 @@ class Incidents(Sequence[IncidentStatus]):
 
     def __len__(self) -> int:
         return len(self.incidents)
-
-    def __repr__(self) -> str:
-        return text_table(*self._table())
-
-    @styled
-    def _repr_html_(self) -> str:
-        return html_table(*self._table())
 
     def since(self, at: float) -> Incidents:
         """Return those that were open at this wall time, or have begun later."""
