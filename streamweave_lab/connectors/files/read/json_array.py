@@ -34,8 +34,7 @@ from streamweave_lab.connectors.formats.record_types import check_types
 from streamweave_lab.connectors.formats.typed_rows import has_defaults
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
-from streamweave_lab.graph.fields.times import Zone, named_time_of
-from streamweave_lab.graph.items.date_formats import check_date_format
+from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.helpers.durations import Duration
 
 LONGEST_ELEMENT = 16 * 2**20
@@ -113,8 +112,7 @@ class JSONArray(RecordSource, GivesJSON):
         self.key = key
         self.types = types
         self.encoding = encoding
-        check_date_format(self, date_format, reads_event_time=named_time_of(self.time) is not None, zone=zone)
-        self.date_format = date_format
+        self._set_date_format(date_format, zone)
         # A default could hide a missing field, so the reader then samples the first files before it reads any.
         self._samples_first_files = has_defaults(types)
 

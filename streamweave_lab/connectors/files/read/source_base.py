@@ -44,8 +44,9 @@ from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names
-from streamweave_lab.graph.fields.times import Zone, time_function
+from streamweave_lab.graph.fields.times import Zone, named_time_of, time_function
 from streamweave_lab.graph.fields.uses import GivesTexts
+from streamweave_lab.graph.items.date_formats import check_date_format
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Since, lag_and_idle_after
 from streamweave_lab.helpers.durations import Duration, seconds_if_duration
@@ -204,6 +205,11 @@ class FileSourceBase(InSplits[T], Divisible):
     def _class_names(self) -> tuple[str, ...]:
         """The names of its built-in classes, by which the format is recognized without importing subclasses."""
         return tuple(kind.__name__ for kind in type(self).__mro__ if is_package_module(kind.__module__))
+
+    def _set_date_format(self, date_format: str | None, zone: Zone | None) -> None:
+        """Check and keep this argument, in a source that has it. Raises: GraphError."""
+        check_date_format(self, date_format, reads_event_time=named_time_of(self.time) is not None, zone=zone)
+        self.date_format = date_format
 
     @property
     def _takes_date_format(self) -> bool:

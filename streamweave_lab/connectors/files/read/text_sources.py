@@ -34,7 +34,6 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, named_time_of
 from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts, Use
-from streamweave_lab.graph.items.date_formats import check_date_format
 from streamweave_lab.graph.on_columns import GivesColumns, WantedColumns
 from streamweave_lab.helpers.durations import Duration
 
@@ -166,8 +165,7 @@ class JSONLines(FileSource[Value], GivesJSON):
         self._types = types
         # This tells the base class to sample the first files, because the format of one may depend on the others.
         self._samples_first_files = has_defaults(types)
-        check_date_format(self, date_format, reads_event_time=named_time_of(self.time) is not None, zone=zone)
-        self.date_format = date_format
+        self._set_date_format(date_format, zone)
         if isinstance(types, type):
             _declare_items(self, types)
 
@@ -274,8 +272,7 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         given_types: dict[str, Any] | None = None
         spelling = Spelling(decimal=decimal, date_format=date_format, missing=missing)
         self._wants_texts = types == "text"
-        check_date_format(self, date_format, reads_event_time=named_time_of(self.time) is not None, zone=zone)
-        self.date_format = date_format
+        self._set_date_format(date_format, zone)
         # From here on, `types` is a class, "guess" or None, and a mapping has moved to `given_types`.
         if isinstance(types, Mapping):
             given_types, types = dict(types), "guess"

@@ -32,9 +32,8 @@ from streamweave_lab.connectors.formats.record_types import check_types, field_n
 from streamweave_lab.connectors.formats.table_findings import TableFindings
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.picking import Names
-from streamweave_lab.graph.fields.times import Zone, named_time_of
+from streamweave_lab.graph.fields.times import Zone
 from streamweave_lab.graph.fields.uses import CellOrigin, FieldUses, GivesTexts, Use
-from streamweave_lab.graph.items.date_formats import check_date_format
 from streamweave_lab.helpers.durations import Duration
 from streamweave_lab.helpers.extras import needing
 
@@ -125,8 +124,7 @@ class XLSX(RecordSource, GivesTexts):
         self.header = header
         self.skip_rows = skip_rows
         self.types = types
-        check_date_format(self, date_format, reads_event_time=named_time_of(self.time) is not None, zone=zone)
-        self.date_format = date_format
+        self._set_date_format(date_format, zone)
         self.columns = None if columns is None else list(columns)
         self._header_options = table._replace(header=header, columns=self.columns)
         with needing("connectors.XLSX", "tables", "defusedxml", "openpyxl"):
