@@ -7,7 +7,6 @@ of the graph, on which the attributes marked "Of a shard" are set.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from copy import copy
 from os import PathLike
@@ -29,7 +28,7 @@ from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_i
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import OwnNames
 from streamweave_lab.graph.parts.membership import membership_in, outermost_parts, supervision_in
-from streamweave_lab.graph.parts.part import Part, as_paths
+from streamweave_lab.graph.parts.part import Part, as_paths, check_name
 from streamweave_lab.graph.port import ClosedPath, Port
 from streamweave_lab.graph.quiet import Quiet, as_quiet
 from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisions
@@ -127,10 +126,7 @@ class Graph(OwnNames):
         max_age: Mapping[str, Duration] | None = None,
         drills: bool = False,
     ) -> None:
-        if isinstance(name, ClosedPath | Node | Part):
-            raise GraphError('the name of a graph comes first, before its paths: Graph("name", source >> sink)')
-        if not isinstance(name, str) or not re.fullmatch(r"[A-Za-z0-9_.-]+", name):
-            raise GraphError(f"{name!r} is not a valid graph name: use only A to Z, a to z, digits, '_', '.' and '-'")
+        check_name(name, "Graph", "source >> sink")
         if not paths:
             raise GraphError(f"graph {name!r} is empty: give it at least one path, such as source >> sink")
         check_callback(f"graph {name!r}", "redact", redact)

@@ -66,7 +66,7 @@ class Part(Inlet[I_contra], Outlet[O_co]):
         outputs: Mapping[str, Outlet[Any] | Sequence[Outlet[Any]]] | None = None,
         supervise: Mapping[str, Supervision | Policy] | None = None,
     ) -> None:
-        _check_name(name)
+        check_name(name)
         owner = f"part {name!r}"
         if not paths:
             raise GraphError(f"{owner} is empty: give it at least one node or path, such as parse >> check")
@@ -109,7 +109,7 @@ class Part(Inlet[I_contra], Outlet[O_co]):
         """
         from streamweave_lab.graph.copying.node_copies import copy_nodes
 
-        _check_name(name)
+        check_name(name)
         owner = f"part {self.name!r}"
         if not isinstance(share, list | tuple):
             raise GraphError(f"{owner}: share= takes a list of objects, such as share=[model]")
@@ -235,8 +235,11 @@ def _same_port(port: Port, nodes: Mapping[Node, Node]) -> Any:
     return ports[port.name]
 
 
-def _check_name(name: object) -> None:
+def check_name(name: object, kind: str = "Part", example: str = "a >> b") -> None:
+    """Raise GraphError unless this is a name for a Part or a Graph. The message has an `example` of a path."""
     if isinstance(name, ClosedPath | Node | Part):
-        raise GraphError('the name of a part comes first, before its paths: Part("name", a >> b)')
+        raise GraphError(f'the name of a {kind.lower()} comes first, before its paths: {kind}("name", {example})')
     if not isinstance(name, str) or not re.fullmatch(r"[A-Za-z0-9_.-]+", name):
-        raise GraphError(f"{name!r} is not a valid part name: use only A to Z, a to z, digits, '_', '.' and '-'")
+        raise GraphError(
+            f"{name!r} is not a valid {kind.lower()} name: use only A to Z, a to z, digits, '_', '.' and '-'"
+        )
