@@ -1,11 +1,11 @@
-"""Python rows in the place of a table, for a node that keeps them among batches of columns."""
+"""Make columns of Python values: of rows that a node keeps among batches of columns, or of the cells of one field."""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Collection, Sequence
 from contextlib import suppress
-from datetime import datetime
+from datetime import date, datetime
 from functools import partial
 from types import NoneType
 from typing import Any
@@ -15,8 +15,8 @@ import pyarrow as pa
 
 from streamweave_lab.columns.arrays import array_of_labels, from_numpy
 from streamweave_lab.columns.batch import Block, Cells, Columns
-from streamweave_lab.columns.vector import microseconds_of
-from streamweave_lab.graph.on_columns import AllNeedRows
+from streamweave_lab.columns.vector import Vector, microseconds_of, vector_of
+from streamweave_lab.graph.on_columns import AllNeedRows, NeedsRows
 
 
 class ListBlock(Block):
@@ -76,3 +76,28 @@ def _array_of(name: str, values: list[Any]) -> Any:
             if not getattr(values[0], "nanosecond", 0):
                 return from_numpy(np.fromiter(map(microseconds_of, values), int), kind=pa.timestamp("us", zone))
     return array_of_labels(name, values)
+
+
+def vector_of_cells(name: str, cells: Sequence[Any]) -> Vector:
+    """Return Python values as a Vector. Raises: NeedsRows if that would change the type of one.
+
+    A Vector is only for calculating. So unlike `array_of_cells`, this takes times of several zones, and lets Arrow
+    convert the values, which is quicker but imports pandas.
+    """
+    kinds = set(map(type, cells)) - {type(None)}
+    if len(kinds) > 1:
+        raise NeedsRows(f"{name!r} of the table has values of several types")
+    kind = kinds.pop() if kinds else float  # if all cells are None, any allowed type will do
+    if issubclass(kind, datetime):
+        if len({each.tzinfo is None for each in cells if each is not None}) > 1:
+            raise NeedsRows(f"{name!r} of the table has times with and without a zone")
+        if any(getattr(each, "nanosecond", 0) for each in cells):
+            raise NeedsRows(f"{name!r} of the table has times with nanoseconds")
+    elif kind not in (bool, int, float, str, date):
+        raise NeedsRows(f"{name!r} of the table has values of the type {kind.__name__}")
+    try:
+        vector = vector_of(name, pa.array(cells))
+    except (pa.ArrowException, ArithmeticError, TypeError, ValueError):
+        raise NeedsRows(f"Arrow has no type for the values of {name!r}") from None
+    has_one_zone = vector.zone is None or len({str(each.tzinfo) for each in cells if each is not None}) == 1
+    return vector if has_one_zone else vector._replace(zone=None)

@@ -10,19 +10,18 @@ A Vector has an array of `values`, and a mask `missing` for the rows without a v
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import date, datetime
 from functools import partial
 from itertools import repeat
 from typing import Any, NamedTuple
 
 import numpy as np
-import pyarrow as pa
 
 from streamweave_lab.columns.batch import BLOCK_ROWS, Columns, cached_vector, places_of
 from streamweave_lab.columns.derived import NewColumn, with_columns
 from streamweave_lab.columns.evaluation import missing_in_any
 from streamweave_lab.columns.groups import by_code_and_key
-from streamweave_lab.columns.vector import Array, Vector, vector_of
+from streamweave_lab.columns.listed import vector_of_cells
+from streamweave_lab.columns.vector import Array, Vector
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.values.equality import join_key
@@ -144,24 +143,3 @@ def _whole_column(name: str, cells: Sequence[Any]) -> Vector:
     vector = vector_of_cells(name, cells)
     has_gaps = vector.missing is not None and vector.missing[:-1].any()
     return vector if has_gaps else vector._replace(missing=None)
-
-
-def vector_of_cells(name: str, cells: Sequence[Any]) -> Vector:
-    """Return Python values as a Vector. Raises: NeedsRows if that would change the type of one."""
-    kinds = set(map(type, cells)) - {type(None)}
-    if len(kinds) > 1:
-        raise NeedsRows(f"{name!r} of the table has values of several types")
-    kind = kinds.pop() if kinds else float  # if all cells are None, any allowed type will do
-    if issubclass(kind, datetime):
-        if len({each.tzinfo is None for each in cells if each is not None}) > 1:
-            raise NeedsRows(f"{name!r} of the table has times with and without a zone")
-        if any(getattr(each, "nanosecond", 0) for each in cells):
-            raise NeedsRows(f"{name!r} of the table has times with nanoseconds")
-    elif kind not in (bool, int, float, str, date):
-        raise NeedsRows(f"{name!r} of the table has values of the type {kind.__name__}")
-    try:
-        vector = vector_of(name, pa.array(cells))
-    except (pa.ArrowException, ArithmeticError, TypeError, ValueError):
-        raise NeedsRows(f"Arrow has no type for the values of {name!r}") from None
-    has_one_zone = vector.zone is None or len({str(each.tzinfo) for each in cells if each is not None}) == 1
-    return vector if has_one_zone else vector._replace(zone=None)

@@ -17,7 +17,7 @@ import numpy as np
 
 from streamweave_lab.columns.batch import places_of
 from streamweave_lab.columns.derived import NewColumn, with_columns
-from streamweave_lab.columns.lookup import vector_of_cells
+from streamweave_lab.columns.listed import vector_of_cells
 from streamweave_lab.columns.vector import EXACT, Array, Vector
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.combining.holding import PAUSE
