@@ -9,7 +9,7 @@ import pytest
 from tests.suites.areas import CORE, LINES, ROOT, is_under
 from tests.suites.areas import tests_of as belonging_to
 from tests.suites.changed import __main__ as command
-from tests.suites.changed.choice import TURNS, Choice
+from tests.suites.changed.choice import MOST_IN_FULL, TURNS, Choice
 from tests.suites.changed.history import base_of, changed_since
 
 HOUR = 3600
@@ -66,6 +66,17 @@ def test_a_changed_helper_has_the_tests_that_use_it(changed, has, lacks):
 def test_a_file_that_no_line_names_has_no_tests_and_a_folder_stands_for_the_tests_in_it():
     assert Choice.of(["other/engine/a.py"], "0").whole == []
     assert Choice.of(["tests/suites/test_lock.py", "pyproject.toml"], "0").whole == ["tests/extras", "tests/suites"]
+
+
+def test_a_wide_change_runs_some_of_its_tests_in_full_and_names_the_others():
+    changed = sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "tests/promises").glob("test_s*.py"))
+    changed += ["tests/test_import.py", "tests/test_layout.py", "tests/test_waiting.py"]
+    choices = [Choice.of(changed, str(draw)) for draw in range(20)]
+    for choice in choices:
+        assert len(choice.whole) == MOST_IN_FULL
+        assert sorted(choice.whole + choice.beyond_the_limit) == changed
+        assert choice.beyond_the_limit[0] in command._description(choice)[1]
+    assert {test for choice in choices for test in choice.whole} == {*changed}
 
 
 def test_each_group_gets_its_turn_and_rests_only_while_its_code_is_unchanged():

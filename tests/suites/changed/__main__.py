@@ -54,8 +54,11 @@ def _changes(paths: list[str], since: str | None) -> tuple[list[str], list[str],
 
 
 def _description(choice: Choice) -> list[str]:
+    beyond = ", ".join(choice.beyond_the_limit)
+    too_wide = f"The change is too wide to run these in full too, so run `bash tests/run systems`: {beyond}."
     return [
         f"In full: {', '.join(choice.whole) or 'nothing'}.",
+        *([too_wide] if beyond else []),
         f"A few cases of each function: the remaining tests. Of the slow groups, it is the turn of {choice.turn}.",
         f"Left out, except what runs in full: {'; '.join(choice.resting) or 'nothing'}.",
         "Left to `bash tests/run`: the quick tests.",

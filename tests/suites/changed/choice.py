@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Collection
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from tests.suites.areas import ROOT, is_under, tests_of
@@ -45,6 +45,8 @@ TURNS = {
     ],
 }
 """One of these has its turn, unless only pages have changed. The others run as far as they belong to the change."""
+MOST_IN_FULL = 8
+"""So many folders and files of tests run in full, so that a change all over the package does not take hours."""
 
 
 @dataclass(frozen=True)
@@ -54,12 +56,15 @@ class Choice:
     draw: str
     whole: list[str]
     is_only_pages: bool = False
+    beyond_the_limit: list[str] = field(default_factory=list)
+    """These belong to the change too, but were not drawn. They run like the tests of unchanged code."""
 
     @classmethod
     def of(cls, changed: Collection[str], draw: str) -> Choice:
         tests = {test for path in changed for test in tests_of(path)}
-        whole = sorted(test for test in tests if not is_under(test, tests - {test}))
-        return cls(draw, whole, bool(changed) and all(path.endswith(".md") for path in changed))
+        drawn = sorted((test for test in tests if not is_under(test, tests - {test})), key=cls(draw, []).lot)
+        is_only_pages = bool(changed) and all(path.endswith(".md") for path in changed)
+        return cls(draw, sorted(drawn[:MOST_IN_FULL]), is_only_pages, sorted(drawn[MOST_IN_FULL:]))
 
     @classmethod
     def read(cls, file: Path) -> Choice:
