@@ -1,9 +1,9 @@
-"""Continue a graph from saved state, on one event loop. Read `resume.py` first: it accepts or refuses a resume.
+"""Continue a graph from saved state, on one event loop. Read `resume.py` first: it checks that the graph fits.
 
 - `edits/` finds what has changed in the graph since the state was saved, and fits the state to that.
 - `trials/` tries the resume on copies, and asks sources and sinks, before anything outside is changed.
 - `replacing/` takes the state from an earlier run of this process, as when a cell runs again.
 
-`launch/resume.py` finds the state. If workers have saved it, `cluster/resuming/` converts it first. What one node's
-snapshot notes for these checks is in `engine/core/snapshots/marks/`.
+`cluster/resuming/` finds the state, and converts it if workers have saved it. A single node is refused by its marks
+(`engine/core/snapshots/marks/`), or by its own `restore`, as a Window of another size is.
 """
