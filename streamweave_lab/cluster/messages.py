@@ -22,7 +22,7 @@ from typing import Any, NamedTuple, cast
 from uuid import uuid4
 
 from streamweave_lab.cluster.exchange.flow import Credit
-from streamweave_lab.cluster.plan.hot_keys import SenderSummary
+from streamweave_lab.cluster.plan.hot_shards import SenderSummary
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.cluster.user_code.gather import UserCode, pack_with_code

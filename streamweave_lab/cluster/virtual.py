@@ -20,7 +20,7 @@ from streamweave_lab.cluster.exchange.blocks import encode_entries
 from streamweave_lab.cluster.exchange.flow import Credit
 from streamweave_lab.cluster.exchange.split_progress import split_progress_of
 from streamweave_lab.cluster.memory_log import MemoryLog
-from streamweave_lab.cluster.plan.hot_keys import hot_shards, summaries_of
+from streamweave_lab.cluster.plan.hot_shards import hot_shards, summaries_of
 from streamweave_lab.cluster.plan.order import show_order_warning
 from streamweave_lab.cluster.plan.shard_graph import graph_of_shard
 from streamweave_lab.cluster.plan.spread import SpreadPlan, plan_spread

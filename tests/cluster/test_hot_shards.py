@@ -9,7 +9,7 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.cluster import dask
-from streamweave_lab.cluster.plan.hot_keys import SampledKeys, _hot
+from streamweave_lab.cluster.plan.hot_shards import SamplingShardFinder, _hot
 from streamweave_lab.cluster.plan.keys import group_of
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.item_texts import ItemTexts
@@ -31,7 +31,7 @@ def found_in(*sent, shards=16):
     """Return the hot shards of a node to which several shards have sent these keys."""
     senders = []
     for sender, keys in enumerate(sent):
-        sampled = SampledKeys("count", lambda key: key, shards, sender)
+        sampled = SamplingShardFinder("count", lambda key: key, shards, sender)
         for start in range(0, len(keys), 100):
             sampled(keys[start : start + 100])
         senders.append((len(keys), sampled.summary(ItemTexts(show_item, Secrets()), is_last=True)))
@@ -108,7 +108,7 @@ def test_few_keys_are_called_few_and_are_no_warning_in_the_console():
 
 
 def test_a_key_that_has_become_hot_lately_is_found():
-    sampled = SampledKeys("count", str, 16, 0)
+    sampled = SamplingShardFinder("count", str, 16, 0)
     sampled._shards_of = lambda items: [0] * len(items) if items[0] == "new" else [*range(16)] * (len(items) // 16)
     for _ in range(100):
         sampled([*range(16_000)])
@@ -132,6 +132,6 @@ def test_keys_of_a_type_that_cannot_be_divided_are_not_taken_for_one_key():
 
 
 def test_items_without_a_key_are_left_out():
-    sampled = SampledKeys("count", lambda item: item["missing"], 4, 0)
+    sampled = SamplingShardFinder("count", lambda item: item["missing"], 4, 0)
     assert sampled([{}] * 600) == [0] * 600
     assert sampled.summary(ItemTexts(show_item, Secrets()), is_last=True).shards == {}

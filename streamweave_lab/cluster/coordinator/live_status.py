@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from streamweave_lab.cluster.plan.hot_keys import hot_shards
+from streamweave_lab.cluster.plan.hot_shards import hot_shards
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.build_status import config_status, tunable_status
 from streamweave_lab.engine.resuming.replacing.notebook_edits import edited_nodes, nodes_with_old_code

@@ -27,7 +27,7 @@ from streamweave_lab.operators.windows.on_columns.placing import intervals
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
 
 if TYPE_CHECKING:
-    from streamweave_lab.cluster.plan.hot_keys import SampledKeys
+    from streamweave_lab.cluster.plan.hot_shards import SamplingShardFinder
 
 
 class ColumnPile:
@@ -62,7 +62,7 @@ def extract_of(columns: Columns, reads: Sequence[Read], config: Any) -> Extract:
     return Extract.of(columns, sorted({name for read in reads for name in read.fields or ()}))
 
 
-def shards_of_rows(columns: Columns, keys: SampledKeys | None, only_receiver: int) -> Array:
+def shards_of_rows(columns: Columns, keys: SamplingShardFinder | None, only_receiver: int) -> Array:
     """Return the receiver of each row. Raises: NeedsRows."""
     if keys is None:
         return np.full(len(columns), only_receiver, np.uint8)

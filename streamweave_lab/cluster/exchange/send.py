@@ -38,7 +38,7 @@ from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.sizes import Sliding, Tumbling
 
 if TYPE_CHECKING:
-    from streamweave_lab.cluster.plan.hot_keys import SampledKeys
+    from streamweave_lab.cluster.plan.hot_shards import SamplingShardFinder
 
 _POLL_SECONDS = 0.02
 _CELL_BYTES = 8
@@ -69,7 +69,7 @@ class Send(Sink[Any], TakesColumns):
         edge: str,
         outgoing: Outgoing,
         receivers: Sequence[int],
-        shards_of: SampledKeys | None,
+        shards_of: SamplingShardFinder | None,
         granularity: float | None,
         route: ShardRoute,
     ) -> None:

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple, cast
 from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Send, ShardRoute, exchange_name
 from streamweave_lab.cluster.exchange.lead import Lead
 from streamweave_lab.cluster.plan.columns_between import carries_watermarks, fields_sent, waits_until_end_of
-from streamweave_lab.cluster.plan.hot_keys import SampledKeys
+from streamweave_lab.cluster.plan.hot_shards import SamplingShardFinder
 from streamweave_lab.cluster.plan.order import order_risks
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan, are_in_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
@@ -134,7 +134,7 @@ def _make_send(
     target = edge.target.node.name
     receivers = sorted(plan.places[target])
     # `shards_of(items)` gives the receiving shard of each item by its key, and samples keys to find frequent ones.
-    shards_of = None if exchange.key is None else SampledKeys(target, exchange.key, plan.shards, route.shard)
+    shards_of = None if exchange.key is None else SamplingShardFinder(target, exchange.key, plan.shards, route.shard)
     send = Send(exchange_name(edge), outgoing, receivers, shards_of, granularity, route)
     send.keeps_times = carries_watermarks(plan, exchange)
     send.reads = facts_of(plan.graph[target]).reads

@@ -24,7 +24,7 @@ from uuid import uuid4
 from streamweave_lab.cluster.exchange import Outgoing
 from streamweave_lab.cluster.exchange.block_reader import ShardBlocks
 from streamweave_lab.cluster.messages import ShardAnswer, machine
-from streamweave_lab.cluster.plan.hot_keys import summaries_of
+from streamweave_lab.cluster.plan.hot_shards import summaries_of
 from streamweave_lab.cluster.plan.shard_graph import graph_of_shard
 from streamweave_lab.cluster.resuming.later_output import ask_after_lost_commits
 from streamweave_lab.cluster.resuming.staging import first_state, resume_of_shard

@@ -4,6 +4,9 @@ A sample has 50 items. It is spread over its period by random gaps, because keys
 count items, so each has the same chance however the batches are cut, and they follow the rate of the period before.
 
 This calls the key function once more. So a node has no sample unless that function is known to change nothing.
+
+This sample is always taken, so it is tiny, and gives only the hottest key. `run.hot_keys` takes a large one on demand
+(`engine/questions/data/hot_keys.py`), and `cluster/plan/hot_shards.py` judges how items divide among shards.
 """
 
 from __future__ import annotations

@@ -2,11 +2,14 @@
 
 `run.explain()` and the console report it. The answer takes three steps:
 
-1. `SampledKeys` routes the items of an edge between shards, and keeps a random sample of their keys.
+1. `SamplingShardFinder` routes the items of an edge between shards, and keeps a random sample of their keys.
 2. `summaries_of` turns the samples of one sending shard into shares, which its worker sends to the coordinator.
 3. `hot_shards` adds up the summaries of all senders, and judges them.
 
 A shard is a copy of the graph for some of the keys. Keys are hashed into `KEY_GROUPS` groups, which the shards share.
+
+The sample is taken at the senders, because only they see how the items divide among shards. It does not show trends:
+`engine/core/watchers/keys.py` samples the inputs of a node for those, also in a run without workers.
 """
 
 from __future__ import annotations
@@ -68,7 +71,7 @@ class SenderSummary(NamedTuple):
     """How many different keys the sample has."""
 
 
-class SampledKeys(ShardFinder):
+class SamplingShardFinder(ShardFinder):
     """Gives the shard of each item that goes to `node`, and keeps the keys of a few.
 
     `key` returns an item's key, `shards` is the number of shards, and `sender` the number of the sending shard.
@@ -154,7 +157,7 @@ def summaries_of(run: LocalRun | None) -> dict[str, SenderSummary]:
     return {
         node.name: node._shards_of.summary(run.execution.events.texts, is_last=run.settled)
         for node in run.graph
-        if isinstance(node, Send) and isinstance(node._shards_of, SampledKeys)
+        if isinstance(node, Send) and isinstance(node._shards_of, SamplingShardFinder)
     }
 
 
