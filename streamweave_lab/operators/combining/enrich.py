@@ -1,13 +1,11 @@
 """Enrich: combines each item with the row that a slowly changing table has for its key.
 
-Items arrive on the port `in`, and rows on `table`. The node keeps the current row of each key, and has two modes. By
-arrival, it uses rows and items at once. By event time, both wait in heaps until the frontier (the event time before
-which no more are expected) has passed them, and are then processed in the order of time.
+Items arrive on the port `in`, and rows on `table`. The node keeps the current row of each key. Each of its two modes
+has a module that says when a row becomes current: `enriching/by_event_time.py` and `enriching/by_arrival.py`.
 
 `HoldingNode` tracks the frontier as `_reached` and calls `_advance_to`, `BufferingJoin` provides the matching of keys
 (`_join_keys`) and the rows of `flat=True`, and `ExpiringNode` the table of keys and `expire_after`. To "touch" a key is
-to note that it was used, for that option and for the next checkpoint. While the node works on columns,
-`on_columns/as_of.py` takes the place of the heaps.
+to note that it was used, for that option and for the next checkpoint.
 """
 
 from __future__ import annotations
@@ -16,14 +14,14 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from heapq import heappop, heappush
+from heapq import heappush
 from operator import itemgetter
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic
 
 from typing_extensions import TypeVar
 
-from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError, UnmatchedError
+from streamweave_lab.errors import GraphError, UnmatchedError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.changes.edges import TakesChanges
 from streamweave_lab.graph.changes.row_change import RowChange, newest_row
@@ -31,14 +29,14 @@ from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.uses import Use
-from streamweave_lab.graph.items.stopping import each_item, item_failure, stopper_of, with_times
+from streamweave_lab.graph.items.stopping import item_failure, stopper_of, with_times
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import I_contra, In, O_co, Out
 from streamweave_lab.helpers.durations import Duration, seconds_above_zero
 from streamweave_lab.operators.changes.indexed_rows import IndexedRows, dealt_rows
 from streamweave_lab.operators.changes.placing import key_of_changes
+from streamweave_lab.operators.combining.enriching import by_arrival, by_event_time
 from streamweave_lab.operators.combining.holding import (
-    PAUSE,
     HoldingNode,
     do_in_turns,
     waiting_limit,
@@ -49,28 +47,17 @@ from streamweave_lab.operators.combining.matching.buffering import BufferingJoin
 from streamweave_lab.operators.combining.matching.flat_rows import FlatRows, fields_of_all, saved_fields
 from streamweave_lab.operators.combining.matching.keys import rekeyed
 from streamweave_lab.operators.contents.facts import Held, Item
-from streamweave_lab.operators.contents.slices import chunks_of
 from streamweave_lab.operators.deep_copies.copies import returns_copy
-from streamweave_lab.operators.exact_time import plus
 from streamweave_lab.operators.function_base import check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpireBy, ExpiringNode, keyed_state
 from streamweave_lab.operators.keyed.table import StateTable
-from streamweave_lab.operators.windows.late_rule import report_partly_late
 
 if TYPE_CHECKING:
     from streamweave_lab.operators.combining.on_columns.held import HeldColumns
 
 R_contra = TypeVar("R_contra", contravariant=True, bound=Any, default=Any)
 K = TypeVar("K", bound=Any, default=Any)
-
-_Waiting = tuple[float, int, Any, Any]
-"""Event time in seconds, a number that keeps items with equal times in their order, key, item or row."""
-
-_ITEMS_PER_TURN = 100
-"""Items to process at a time, so that the loop can do other work in between."""
-
-_USE_LOOKUP = "for a table without times, use sw.Lookup(name, table, on=…) instead, which reads it first"
 
 
 class Enrich(
@@ -227,9 +214,9 @@ class Enrich(
         """Makes the result of an item and its row. `_flat_rows` is None unless `flat=True`."""
 
     def _forget_rows(self) -> None:
-        self._items: list[_Waiting] = []
+        self._items: list[by_event_time.WaitingEntry] = []
         """A heap of the items that wait for the frontier."""
-        self._rows: list[_Waiting] = []
+        self._rows: list[by_event_time.WaitingEntry] = []
         """A heap of the rows that wait for the frontier."""
 
     def _fields_needed(self) -> frozenset[str] | str:
@@ -260,13 +247,13 @@ class Enrich(
             batch = self._flat_rows.with_fields(port, batch)  # rejects the items that have no fields
         if self._as_of:
             if port == "table":
-                self._hold_back(port, self._rows, self._use_late_rows(batch))
+                by_event_time.hold_back(self, port, self._rows, by_event_time.use_late_rows(self, batch))
             else:
-                self._hold_back(port, self._items, batch)
+                by_event_time.hold_back(self, port, self._items, batch)
         elif port == "table":
-            self._use_rows(batch)
+            by_arrival.use_rows(self, batch)
         else:
-            self._send_items(batch)
+            by_arrival.send_items(self, batch)
 
     def _with_one_key_each(self, batch: Batch) -> Batch:
         """Return changes as deletions and inserts. A new row that cannot be used is rejected, and its old one goes."""
@@ -302,135 +289,16 @@ class Enrich(
     def _key_of_row(self, row: Any) -> Any:
         return self._join_keys.of("table", newest_row(row) if self._incoming_changes else row)
 
-    # By event time (`as_of=True`)
-
-    def _hold_back(self, port: str, waiting: list[_Waiting], batch: Batch) -> None:
-        """Push the items or rows of a batch onto the heap `waiting`. Late ones leave by `late`."""
-        has_changes = port in self._incoming_changes
-        key_of = self._key_of_row if has_changes else self._key_arguments[port].read
-        plain_key_types = self._join_keys.plain[port]  # keys of these types need no conversion
-        number = self._number
-        full_at_number = number + self._hold - self.holds  # an entry with this number would exceed `hold`
-        for item, time in self._on_time(batch):
-            try:
-                key = key_of(item)
-                if type(key) not in plain_key_types and not has_changes:
-                    key = self._join_keys.settled(port, key)  # the form in which equal values match
-                if number >= full_at_number:
-                    raise HoldFullError(self.name, self._hold, "items and rows that wait for the frontier")
-            except item_failure() as error:
-                self.reject(item, error, time)
-                continue
-            heappush(waiting, (time, number, key, item))
-            number += 1
-        self.holds += number - self._number
-        self._number = number
-
-    def _use_late_rows(self, batch: Batch) -> Batch:
-        """Use the late rows that an item may still get, reject those without a time, and return the rest."""
-        has_times = batch.times is not None and None not in batch.times
-        if has_times and min(batch.times or (), default=math.inf) >= self._reached:
-            return batch
-        remaining: list[tuple[Any, float]] = []
-        missed: list[tuple[Any, float]] = []
-        for row, time in with_times(self, batch.items, batch.times):
-            if time is None:
-                self._reject(row, NoEventTimeError(self.name, _USE_LOOKUP))
-                continue
-            is_of_use = bool(self._incoming_changes) or self._oldest_match() <= time  # a change replaces a row
-            is_handled = is_of_use and time < self._reached and self._use_late_row(row, time, missed)
-            if not is_handled:
-                remaining.append((row, time))
-        report_partly_late(self, [row for row, _ in missed], [time for _, time in missed])
-        return Batch([row for row, _ in remaining], [time for _, time in remaining])
-
-    def _use_late_row(self, row: Any, time: float, missed: list[tuple[Any, float]]) -> bool:
-        """Make a late row the current one of its key, or reject it. Return False instead if there is a newer one.
-
-        Add it to `missed` if an item that was already sent should have had it.
-        """
-        try:
-            key = self._key_of_row(row)
-            if not self._incoming_changes and key in self._current and self._current[key][0] > time:
-                return False
-            self._keep_row(key, (time, row), self._reached)
-            if self._answered.until(key) >= time:
-                missed.append((row, time))
-        except item_failure() as error:
-            self.reject(row, error, time)
-        return True
-
     def _advance_to(self, reached: float) -> None:
         """Process the items and rows that wait before the event time `reached`, if there are any."""
         super()._advance_to(reached)
         if reached - self._forgotten_at > self._within:  # so each row is looked at about twice
             self._forgotten_at = reached
-            do_in_turns(self, self._forgetting_old_rows())
+            do_in_turns(self, by_event_time.forgetting_old_rows(self))
 
     def _advance_rows(self, reached: float) -> None:
         if any(waiting and waiting[0][0] < reached for waiting in (self._items, self._rows)):
-            do_in_turns(self, self._sending(reached))
-
-    def _oldest_match(self) -> float:
-        """Return the event time of the oldest row that an item may still get."""
-        next_item_at = min(self._reached, self._items[0][0]) if self._items else self._reached
-        return plus(next_item_at, -self._within) if self._within < math.inf else -math.inf
-
-    def _forgetting_old_rows(self) -> Iterator[None]:
-        oldest, current = self._oldest_match(), self._current
-        for keys in chunks_of(list(current), _ITEMS_PER_TURN):
-            for key in keys:
-                if current[key][0] < oldest:
-                    self._key_table.remove(key)
-            yield
-
-    def _sending(self, reached: float) -> Iterator[None]:
-        """Send the results of the items before `reached`, some at a time."""
-        items, rows, within = self._items, self._rows, self._within
-        find_row = self._row_finder()
-        expiry = self._event_expiry
-        lookup_times = self._answered.times
-        stopper = stopper_of(self)
-        while items and items[0][0] < reached and not stopper.has_stopped:
-            out: list[Any] = []
-            times: list[float] = []
-            waiting_before = len(items) + len(self._rows)
-            for _ in range(_ITEMS_PER_TURN):
-                if not items or items[0][0] >= reached:
-                    break
-                time, number, key, item = heappop(items)
-                if rows and rows[0][0] <= time:
-                    self._use_rows_until(time)
-                if expiry:
-                    expiry.use(key, time)
-                timed_row = find_row(key)
-                lookup_times[key] = time
-                try:
-                    if within < math.inf and timed_row and timed_row[0] < plus(time, -within):  # an exact sum
-                        timed_row = None
-                    out.append(self._combined(item, timed_row))
-                    times.append(time)
-                except item_failure() as error:
-                    if stopper.stops_for(item, error, time):
-                        heappush(items, (time, number, key, item))
-                        break
-                    self.reject(item, error, time)
-            self.holds -= waiting_before - len(items) - len(self._rows)
-            self._answered.trim()  # limits its memory
-            self.send("out", out, times)
-            yield from PAUSE
-        if stopper.has_stopped:  # the items that are left need the rows of their own time
-            return
-        waiting_before = len(self._rows)
-        self._use_rows_until(math.nextafter(reached, -math.inf))  # strictly before `reached`
-        self.holds -= waiting_before - len(self._rows)
-
-    def _use_rows_until(self, time: float) -> None:
-        """Make the waiting rows up to and including `time` the current ones of their keys."""
-        rows = self._rows
-        while rows and rows[0][0] <= time:
-            row_time, _, key, row = heappop(rows)
-            self._keep_row(key, (row_time, row), row_time)
+            do_in_turns(self, by_event_time.sending(self, reached))
 
     def frontier_out(self, frontier: float) -> float:
         """Return the last multiple of `every` that the frontier has passed; with `as_of=False` the frontier itself."""
@@ -441,50 +309,6 @@ class Enrich(
         if self._as_of:
             self._catch_up(frontier)
         self._expire_keys(frontier)
-
-    # By arrival (`as_of=False`)
-
-    def _use_rows(self, batch: Batch) -> None:
-        """Make each row the current one of its key. Warn if the table has no times and comes after the items."""
-        for row, time in with_times(self, batch.items, batch.times):
-            try:
-                key = self._key_of_row(row)
-                is_first_row = key not in self._current
-                if time is None and is_first_row and self._answered.until(key) > -math.inf:  # an item has missed it
-                    self._warn_of_table()
-                self._keep_row(key, (-math.inf, row), time)
-            except item_failure() as error:
-                self.reject(row, error, time)
-
-    def _warn_of_table(self) -> None:
-        if not self._has_warned_of_table:
-            self._has_warned_of_table = True
-            message = f"{self.name}: some items found no row because they came before it, with as_of=False"
-            self.tell("data.row_after_item", f"{message}; {_USE_LOOKUP}", "warning")
-
-    def _send_items(self, batch: Batch) -> None:
-        """Combine each item with the current row of its key, and send the results."""
-        find_row = self._row_finder()
-        expiry = self._event_expiry
-        out = []
-        sent_indexes = []
-        plain_key_types = self._join_keys.plain["in"]
-        lookup_times = self._answered.times
-        for index, item in enumerate(each_item(self, batch.items, batch.times)):
-            try:
-                key = self._key(item)
-                if type(key) not in plain_key_types:
-                    key = self._join_keys.settled("in", key)
-                if expiry:
-                    expiry.use(key, batch.times[index] if batch.times else None)
-                if (timed_row := find_row(key)) is None:
-                    lookup_times[key] = math.inf  # any row of this key comes too late for it
-                out.append(self._combined(item, timed_row))
-                sent_indexes.append(index)
-            except item_failure() as error:
-                self.reject(item, error, batch.times[index] if batch.times else None)
-        self._answered.trim()
-        self.send("out", out, [batch.times[index] for index in sent_indexes] if batch.times else None)
 
     def _describe_stored(self, stored: Any) -> Held:
         """Describe the row of a key, for users who inspect the state."""
@@ -541,7 +365,7 @@ class Enrich(
         elif self._flat_rows:
             result = self._flat_rows.row(item, None)
         else:
-            hint = "" if self._as_of else f"its row may still come; {_USE_LOOKUP}"
+            hint = "" if self._as_of else f"its row may still come; {by_arrival.USE_LOOKUP}"
             raise UnmatchedError(self.name, self._key(item), self._join_keys.mismatch or hint)  # why keys cannot match
         if type(result) is CoroutineType:
             check_value(self, "otherwise", result)

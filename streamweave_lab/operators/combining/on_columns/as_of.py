@@ -20,6 +20,7 @@ from streamweave_lab.columns.listed import ListBlock
 from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.operators.combining.enrich import Enrich
+from streamweave_lab.operators.combining.enriching.by_event_time import use_late_rows
 from streamweave_lab.operators.combining.holding import PAUSE
 from streamweave_lab.operators.combining.on_columns.held import HeldColumns
 from streamweave_lab.operators.combining.on_columns.ranges import KEY, KeyIndex, ranges_in
@@ -36,7 +37,7 @@ class AsOfColumns(HeldColumns[Enrich[Any, Any, Any]]):
     def take_late(self, port: str, columns: Any, times: Any) -> None:
         """Use the late rows that an item may still get."""
         if port == "table":
-            rest = self.node._use_late_rows(Batch(columns.tolist(), times.tolist()))
+            rest = use_late_rows(self.node, Batch(columns.tolist(), times.tolist()))
             columns, times = rest.items, rest.times
         if len(columns):
             super().take_late(port, columns, times)
