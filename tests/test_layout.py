@@ -18,7 +18,8 @@ PUBLIC = {"__init__.py", "connectors", "errors.py", "examples", "operators", "ru
 
 
 def test_the_top_of_the_package_has_at_most_20_entries_besides_its_public_modules() -> None:
-    entries = {path.name for path in PACKAGE.iterdir()} - PUBLIC - {"__pycache__"}
+    files = [path for path in PACKAGE.rglob("*") if path.is_file() and "__pycache__" not in path.parts]
+    entries = {file.relative_to(PACKAGE).parts[0] for file in files} - PUBLIC
     assert len(entries) <= MOST_FILES, sorted(entries)
 
 

@@ -30,10 +30,10 @@ EXACT = 2**53
 
 _MAX_CACHED_LABELS = 8192
 """Up to this many labels keep their codes in the source's next batch. Arrow must hash them again for each batch."""
-_MICROSECOND = timedelta(microseconds=1)
+MICROSECOND = timedelta(microseconds=1)
 _MICROSECONDS_IN = {"s": 1_000_000, "ms": 1_000, "us": 1}
 _VALID_MICROSECONDS = range(
-    (datetime(2, 1, 1) - NAIVE_EPOCH) // _MICROSECOND, (datetime(9999, 1, 1) - NAIVE_EPOCH) // _MICROSECOND
+    (datetime(2, 1, 1) - NAIVE_EPOCH) // MICROSECOND, (datetime(9999, 1, 1) - NAIVE_EPOCH) // MICROSECOND
 )
 """The times that Python's datetime can hold, with a year to spare at each end."""
 
@@ -176,7 +176,7 @@ def microseconds_of(moment: datetime) -> int:
     """Return the value that a datetime has in a Vector."""
     # Not `-`, which a subclass such as pandas' Timestamp overrides.
     since: Any = datetime.__sub__(moment, NAIVE_EPOCH if moment.tzinfo is None else UTC_EPOCH)
-    microseconds: int = since // _MICROSECOND
+    microseconds: int = since // MICROSECOND
     return microseconds
 
 

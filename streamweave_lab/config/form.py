@@ -30,6 +30,7 @@ from streamweave_lab.config.secrets import MASK
 from streamweave_lab.config.tuning import number_or_text, tuned_values
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.helpers.masking.hiding import hide_in_values
+from streamweave_lab.helpers.showing import json_literal
 
 Kind = Literal["integer", "number", "duration", "boolean", "choice", "text", "texts", "numbers", "json"]
 
@@ -205,7 +206,7 @@ def _setting_for_type(name: str, info: FieldInfo) -> Setting:
     unfilled = Setting(name, optional=len(not_null) < len(alternatives))
     if not_null and all("enum" in each or "const" in each for each in not_null):
         choices = [choice for each in not_null for choice in each.get("enum", [each.get("const")])]
-        texts = tuple(_as_json(choice) for choice in choices if choice is not None)
+        texts = tuple(json_literal(choice) for choice in choices if choice is not None)
         return replace(unfilled, kind="choice", choices=texts, optional=unfilled.optional or None in choices)
     if len(not_null) != 1:
         return unfilled
@@ -241,7 +242,7 @@ def _with_value(unfilled: Setting, values: Mapping[str, Any], source: str) -> Se
     text = _format_value(kind, value)
     # An input box would change some values, such as a text with a line break or a list with an empty text. Use JSON.
     if kind in ("text", "texts", "numbers") and (_parse_value(kind, text) != value or _breaks_box(kind, text)):
-        kind, text = "json", _as_json(value)
+        kind, text = "json", json_literal(value)
     # A text with a masked secret must not be edited: sending it back would overwrite the secret with the mask.
     fixed = unfilled.fixed or (_SECRET if MASK in text else "")
     valid_text = text.encode(errors="backslashreplace").decode()  # escapes lone surrogates
@@ -258,8 +259,8 @@ def _format_value(kind: Kind, value: Any) -> str:
     if kind in ("texts", "numbers") and isinstance(value, list):
         return "\n".join(_format_value("text" if kind == "texts" else "number", item) for item in value)
     if kind == "number":
-        return _as_json(value).removesuffix(".0")
-    return str(value) if kind == "text" else _as_json(value)
+        return json_literal(value).removesuffix(".0")
+    return str(value) if kind == "text" else json_literal(value)
 
 
 def _parse_value(kind: Kind, text: str) -> Any:
@@ -275,7 +276,3 @@ def _parse_number(text: str) -> int | float | str:
     """Return the finite number in `text`, or else `text` itself, which the run then refuses with its own message."""
     number = number_or_text(text)
     return text if isinstance(number, float) and not isfinite(number) else number
-
-
-def _as_json(value: Any) -> str:
-    return json.dumps(value, ensure_ascii=False)

@@ -22,6 +22,9 @@ from streamweave_lab.helpers.showing import show
 
 T = TypeVar("T")
 
+HOUR = 3600
+DAY = 86_400
+
 Duration = float | str | timedelta
 """A number of seconds, text such as "5min", "1h30m" or "PT5M", or a timedelta of Python, pandas or NumPy."""
 

@@ -11,6 +11,7 @@ names a user's value is built with these functions. They follow three rules:
 
 from __future__ import annotations
 
+import json
 import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -460,3 +461,8 @@ def _html_table(summary: str, header: Sequence[str], rows: Sequence[Sequence[str
     table = f"<table><thead>{line('th', header)}</thead><tbody>{body}</tbody></table>" if rows else ""
     # The class keeps a notebook from taking the text between two dollar signs for a formula.
     return f'<div class="tex2jax_ignore"><p>{escape(summary)}</p>{table}</div>'
+
+
+def json_literal(value: Any) -> str:
+    """Return a value as JSON, with its letters unescaped. For a text, that is also a literal of Python and of TOML."""
+    return json.dumps(value, ensure_ascii=False)

@@ -39,7 +39,7 @@ from streamweave_lab.status.signals.overview import amount_text, overview, state
 from streamweave_lab.status.text.summary import findings_clause, shards_text
 
 # Inline styles, because a page that does not trust a notebook removes all others. They suit light and dark pages.
-_BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"
+BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"
 _RULE = "1px solid rgba(120,140,165,.25)"
 _FRAME = f"border:{_RULE};border-radius:8px;padding:10px 12px;overflow:auto"
 _TABLES = "display:flex;flex-wrap:wrap;gap:0 56px;align-items:flex-start"
@@ -158,7 +158,7 @@ def _view(status: Status, title: str, image: str, *, numbers: bool, timed: bool 
 
 def boxed(html: str) -> str:
     """Put HTML into the frame that all static views have."""
-    return f'<div style="{_BOX};{_FRAME}">{html}</div>'
+    return f'<div style="{BOX};{_FRAME}">{html}</div>'
 
 
 def quiet(text: str) -> str:

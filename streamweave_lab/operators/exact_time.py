@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from fractions import Fraction
 from typing import Self
 
-DAY = 86_400
+from streamweave_lab.helpers.durations import DAY
 
 _MICROSECONDS_PER_SECOND = 10**6
 _MAX_EXACT_SECONDS = 2**53 / _MICROSECONDS_PER_SECOND

@@ -223,7 +223,7 @@ class LocalLease(Lease):
             except (BlockingIOError, PermissionError) as error:
                 attempts_left -= 1  # try again if the file is locked only by a probe of `taken`
                 if attempts_left == 0 or not _is_lock_shared(handle):
-                    raise self.held_by(LeaseOwner.from_json(os.read(handle, _MAX_OWNER_BYTES)), _WHEN_FREE) from error
+                    raise self.held_by(LeaseOwner.from_json(os.read(handle, _MAX_OWNER_BYTES)), WHEN_FREE) from error
             finally:
                 if self._handle is None:
                     os.close(handle)
@@ -239,7 +239,7 @@ class LocalLease(Lease):
         try:
             lock(handle, shared=True)  # a probe; if it succeeds, the file was left by a run that was killed
         except (BlockingIOError, PermissionError):
-            return self.held_by(LeaseOwner.from_json(os.read(handle, _MAX_OWNER_BYTES)), _WHEN_FREE)
+            return self.held_by(LeaseOwner.from_json(os.read(handle, _MAX_OWNER_BYTES)), WHEN_FREE)
         finally:
             os.close(handle)
         return None
@@ -266,7 +266,7 @@ _LOCK_ATTEMPTS = 10_000
 _MAX_OWNER_BYTES = 4096
 _START_TIME_FIELD = 19
 """The index of `starttime` in /proc/PID/stat, among the fields after the command's name in parentheses."""
-_WHEN_FREE = "the store is free as soon as that process has ended"
+WHEN_FREE = "the store is free as soon as that process has ended"
 
 
 def _is_lock_shared(handle: int) -> bool:

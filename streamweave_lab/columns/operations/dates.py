@@ -21,7 +21,6 @@ from streamweave_lab.columns.operations.distinct import (
 )
 from streamweave_lab.columns.operations.zones import (
     DAY,
-    MICROSECOND,
     SECOND,
     in_zone,
     offsets_at_instants,
@@ -29,6 +28,7 @@ from streamweave_lab.columns.operations.zones import (
 )
 from streamweave_lab.columns.vector import (
     INT64_LIMIT,
+    MICROSECOND,
     TIME_KINDS,
     Array,
     Vector,

@@ -12,6 +12,7 @@ from typing import Any
 import numpy as np
 
 from streamweave_lab.columns.vector import (
+    MICROSECOND,
     Array,
     Vector,
     distinct_of,
@@ -20,7 +21,6 @@ from streamweave_lab.graph.checks.zones import zone_name
 from streamweave_lab.graph.values.dates import zone_named
 from streamweave_lab.helpers.clock import NAIVE_EPOCH, UTC_EPOCH
 
-MICROSECOND = timedelta(microseconds=1)
 SECOND = 1_000_000
 DAY = 86_400 * SECOND
 _SPANS = (DAY, 900 * SECOND, SECOND)

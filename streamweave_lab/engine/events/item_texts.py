@@ -15,8 +15,8 @@ from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.item_cells import LONGEST_CELL, ItemCell, cells_of
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Failure
-from streamweave_lab.graph.changes.row_change import RowChange
-from streamweave_lab.graph.items.change_columns import earlier_values, kind_of, row_in, with_halves
+from streamweave_lab.graph.changes.row_change import RowChange, newest_row
+from streamweave_lab.graph.items.change_columns import earlier_values, kind_of, with_halves
 from streamweave_lab.graph.items.redaction import (
     NOT_SHOWN,
     Redact,
@@ -110,7 +110,7 @@ class ItemTexts:
 
     def _change_text(self, change: RowChange[Any], limit: int) -> str:
         """Return a text such as "update from {'n': 1} to {'id': 7, 'n': 2}". What has changed survives a cut."""
-        words, row = [kind_of(change)], row_in(change)
+        words, row = [kind_of(change)], newest_row(change)
         if earlier := _earlier_values(change):
             words += "from", self._text(earlier, limit // 2), "to"
         return cut_to(" ".join(words if row is None else [*words, self._text(row, limit)]), limit)

@@ -8,7 +8,6 @@ cell has called `start`, and `StartLines` picks from that cell and earlier ones 
 from __future__ import annotations
 
 import ast
-import json
 import os
 import re
 import sys
@@ -28,6 +27,7 @@ from streamweave_lab.helpers.extras import optional
 from streamweave_lab.helpers.installation import PACKAGE
 from streamweave_lab.helpers.masking.undeclared_secrets import TELLING_WORDS
 from streamweave_lab.helpers.platforms.hosts import cells_until, reruns_cells, variables
+from streamweave_lab.helpers.showing import json_literal
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import BaseRun
@@ -81,7 +81,7 @@ class StartLines:
         self._variables: dict[str, Any] = dict(variables() or usual)
         self._sw = self._name_of(sys.modules[PACKAGE]) or f'__import__("{PACKAGE}")'
         self._new_run = self._name_of(run) or _unused("run", self._variables)
-        self.run = self._name_of(run) or f"{self._sw}.runs()[{_literal(run.name)}]"
+        self.run = self._name_of(run) or f"{self._sw}.runs()[{json_literal(run.name)}]"
         """An expression for the run."""
         self.graph = self._name_of(run.graph) or f"{self.run}.graph"
         """An expression for its graph."""
@@ -118,7 +118,7 @@ class StartLines:
 
     def setting_aside(self) -> tuple[str, str | None]:
         """Return lines that let the failed node go on past bad items, and the sink for these; None if it drops them."""
-        graph, node, lines = self._name_of(self._run.graph), _literal(self._node), ""
+        graph, node, lines = self._name_of(self._run.graph), json_literal(self._node), ""
         if reruns_cells():  # only the cell that has made the graph may assign to its variable
             graph = self.started
         elif graph is None:  # with a variable, the lines for the next failure can draw this graph too
@@ -170,7 +170,7 @@ class StartLines:
             return variable
         text = os.fspath(value) if isinstance(value, os.PathLike) else value
         if name not in _ATTRIBUTES or (isinstance(text, str) and not self._may_have_secret(text)):
-            return _literal(text)
+            return json_literal(text)
         return f"{self.run}.{_ATTRIBUTES[name]}"
 
     def _name_of(self, value: object) -> str | None:
@@ -208,7 +208,3 @@ def _unused(name: str, taken: Mapping[str, object]) -> str:
     """Return `name`, or if that is taken, the first of `name_2`, `name_3`, … that is not."""
     numbered = (f"{name}_{number}" for number in count(2))
     return next(each for each in numbered if each not in taken) if name in taken else name
-
-
-def _literal(text: str) -> str:
-    return json.dumps(text, ensure_ascii=False)

@@ -55,7 +55,7 @@ def held_elsewhere(node: Node, names: Iterable[str]) -> dict[int, Any]:
     positional, keywords = node._arguments
     known = Counter(map(id, [*users_attributes(node).values(), *positional, *keywords.values()]))
     known.update(id(inner) for part in parts.values() for inner in _directly_inside(part) if id(inner) in parts)
-    return parts_of([parts[key] for key in parts if _reference_count(parts, key) - _OF_COUNTING > known[key]])
+    return parts_of([parts[key] for key in parts if reference_count(parts, key) - OF_COUNTING > known[key]])
 
 
 def _directly_inside(value: Any) -> list[Any]:
@@ -64,9 +64,10 @@ def _directly_inside(value: Any) -> list[Any]:
     return [] if is_large or hasattr(type(value), "__array__") else get_referents(value)
 
 
-def _reference_count(parts: dict[int, Any], key: int) -> int:
+def reference_count(parts: dict[int, Any], key: int) -> int:
+    """Return the references to one of the parts, including `OF_COUNTING`."""
     return getrefcount(parts[key])
 
 
-_OF_COUNTING = _reference_count({0: []}, 0)
+OF_COUNTING = reference_count({0: []}, 0)
 """The references that counting itself adds. They are measured, because Python versions differ here."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from streamweave_lab.graph.changes.row_change import RowChange, is_same_row
+from streamweave_lab.graph.changes.row_change import RowChange, is_same_row, newest_row
 
 Split = Callable[[Any], Mapping[Any, Any]]
 """Returns the values of a row by column."""
@@ -16,11 +16,6 @@ def kind_of(change: RowChange[Any]) -> str:
     if change.after is None:
         return "delete all" if change.before is None else "delete"
     return "insert" if change.before is None else "update"
-
-
-def row_in(change: RowChange[Any]) -> Any:
-    """Return the new row, or the one that is deleted."""
-    return change.before if change.after is None else change.after
 
 
 def earlier_values(change: RowChange[Any], split: Split) -> dict[Any, Any] | None:
@@ -36,7 +31,7 @@ def change_columns(change: RowChange[Any], split: Split) -> dict[Any, Any]:
 
     If the row has a field with one of these names, our column gets an underscore at its end.
     """
-    fields = {} if (row := row_in(change)) is None else split(row)
+    fields = {} if (row := newest_row(change)) is None else split(row)
 
     def unused(name: str) -> str:
         return unused(f"{name}_") if name in fields else name

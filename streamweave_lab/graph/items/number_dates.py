@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from streamweave_lab.graph.values.node_warnings import quoted
 from streamweave_lab.graph.values.time_parser import parse_time
 from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.durations import DAY
 
 EXCEL = "excel"
 """The `date_format` of Excel's serial dates, which count days since 1899-12-30."""
@@ -21,7 +22,6 @@ _FORMATS = {4: "%Y", 6: "%Y%m", 8: "%Y%m%d", 10: "%Y%m%d%H", 12: "%Y%m%d%H%M", 1
 _AMBIGUOUS_FORMATS = ("%Y", "%Y%m")
 """Counters reach such numbers too, so these formats are only reported if something else hints at dates."""
 _YEARS = range(1900, 2100)
-_SECONDS_PER_DAY = 86_400
 # The serial numbers that Excel has for 1 January of these years.
 _EXCEL_1970 = 25_569
 _EXCEL_2010 = 40_179
@@ -38,7 +38,7 @@ def digits_format(number: float) -> str | None:
     date_format = _FORMATS.get(len(digits))
     if date_format is None or int(digits[:4]) not in _YEARS:
         return None
-    if date_format == "%Y%m%d%H" and number < SYSTEM_CLOCK.wall() + _SECONDS_PER_DAY:
+    if date_format == "%Y%m%d%H" and number < SYSTEM_CLOCK.wall() + DAY:
         return None  # from 2030 on, real seconds since 1970 have such digits
     try:
         is_date = parse_time(digits, date_format).strftime(date_format) == digits
@@ -66,7 +66,7 @@ def likely_format(numbers: Sequence[float], field: str, *, expects_dates: bool) 
     if has_date_hint:
         first, last = _EXCEL_1970, float(_EXCEL_2100)
     else:
-        first, last = _EXCEL_2010, _EXCEL_1970 + SYSTEM_CLOCK.wall() / _SECONDS_PER_DAY + 366
+        first, last = _EXCEL_2010, _EXCEL_1970 + SYSTEM_CLOCK.wall() / DAY + 366
     if not may_be_counter and all(first <= number <= last for number in numbers):
         return EXCEL, numbers[0]
     return None
@@ -78,13 +78,13 @@ def date_advice(date_format: str, number: float, field: str, *, takes_format: bo
     if takes_format:
         remedy = f'date_format="{date_format}" and a zone='
     elif date_format == EXCEL:
-        remedy = f"time=({column} - {_EXCEL_1970}) * {_SECONDS_PER_DAY}"
+        remedy = f"time=({column} - {_EXCEL_1970}) * {DAY}"
     elif date_format == "%Y%m%d":
         remedy = f"time={column}.cast(date) and a zone="
     else:
         remedy = f'time=lambda row: datetime.strptime(str(int(row["{field}"])), "{date_format}") and a zone='
     kind = "Excel's serial dates" if date_format == EXCEL else "dates"
-    year = 1970 + int(number / _SECONDS_PER_DAY / 365.2425)
+    year = 1970 + int(number / DAY / 365.2425)
     example = quoted(f", so {number:.15g} is in the year {year}", instead="")
     return (
         f"the numbers in {field!r} look like {kind}, but they count as seconds since 1970{example}. "

@@ -10,6 +10,8 @@ from datetime import UTC, datetime, timedelta
 from html import escape
 from math import ceil, floor, log10
 
+from streamweave_lab.helpers.durations import DAY
+
 COLOURS = (
     "#2f79d5", "#03bcc2", "#8c3e91", "#928b04", "#b387fa", "#446720", "#b65a98", "#71a479", "#8a94a0", "#5a50e0",
     "#8cc152", "#e377c2", "#0f8f7d", "#7fb8e6", "#bb55dd", "#2ba640", "#2a6a88", "#bdb76b", "#8478b0", "#5fcfa8",
@@ -24,7 +26,6 @@ _TICKS = 7
 """An axis has about this many ticks."""
 _CLOCK_STEPS = (1, 2, 5, 15, 30, 60, 120, 300, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200)
 """The round distances between the ticks of a time axis, in seconds."""
-_DAY = 86_400
 
 
 def image(elements: str, width: int, height: int, described: str) -> str:
@@ -74,11 +75,11 @@ def _time_step(min_seconds: float) -> float:
     for step in _CLOCK_STEPS:
         if step >= min_seconds:
             return step
-    return _DAY * _round_step(min_seconds / _DAY)
+    return DAY * _round_step(min_seconds / DAY)
 
 
 def _time_format(step_seconds: float) -> str:
-    if step_seconds >= _DAY:
+    if step_seconds >= DAY:
         return "%Y-%m-%d"
     if step_seconds >= 60:
         return "%b %d %H:%M"

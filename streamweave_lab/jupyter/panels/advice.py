@@ -11,9 +11,10 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.engine.verbs.muting import LONGEST_REASON
 from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.jupyter.panels.advice_board import Board, OfferRow
-from streamweave_lab.jupyter.panels.changing import LONGEST_REASON, PageChanges
+from streamweave_lab.jupyter.panels.changing import PageChanges
 from streamweave_lab.status.advice.offer import is_in_force
 
 if TYPE_CHECKING:

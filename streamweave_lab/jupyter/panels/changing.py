@@ -12,11 +12,9 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from streamweave_lab.engine.verbs.muting import LONGEST_REASON
 from streamweave_lab.helpers.actor import acting
 from streamweave_lab.helpers.showing import LONGEST_ERROR, show_error, show_text
-
-LONGEST_REASON = 500
-"""Characters; the same limit as over HTTP."""
 
 
 class PageChanges:

@@ -15,11 +15,11 @@ from streamweave_lab.errors import NotRunningError
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.helpers.extras import if_installed, needing
 from streamweave_lab.helpers.showing import how_many, show
+from streamweave_lab.jupyter.static_view import BOX
 from streamweave_lab.operators.contents.tabular import NodeOrigin
 from streamweave_lab.tables_and_charts.rows import MOST_ROWS, Page, Query, TableRow, misfit, read_page
 
 # Inline styles, because a page that does not trust a notebook removes all others.
-BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"
 _TABLE = "border-collapse:collapse;margin:8px 0;color:inherit"
 _BAR = "height:12px;background-color:#8a94a0"
 _TROUBLE_COLOURS = {"failure": "#d32f2f", "losses": "#f57c00"}

@@ -13,9 +13,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from gc import is_tracked
-from sys import getrefcount
 from typing import Any
 
+from streamweave_lab.graph.copying.ownership import OF_COUNTING, reference_count
 from streamweave_lab.operators.contents.layouts import layout_of
 
 _MAX_DEPTH = 14
@@ -39,13 +39,6 @@ def memory_of(values: Iterable[Any]) -> int:
         if not level.objects:
             break
     return round(total)
-
-
-def _reference_count(objects: dict[int, Any], key: int) -> int:
-    return getrefcount(objects[key])
-
-
-_OF_COUNTING = _reference_count({0: []}, 0)
 
 
 class _Level:
@@ -95,7 +88,7 @@ class _Level:
         That is at least one, because the other references may be local variables. But a container with very many is
         reached on other levels too, where it gets the rest.
         """
-        references = _reference_count(self.objects, key) - _OF_COUNTING or 1
+        references = reference_count(self.objects, key) - OF_COUNTING or 1
         is_hub = references > _MANY_REFERENCES and not self._is_top and is_tracked(self.objects[key])
         return max(weight / references, 0.0 if is_hub else min(1.0, weight))
 

@@ -13,6 +13,7 @@ from typing import Any, cast
 
 from streamweave_lab.graph.copying.value_shapes import SCALARS
 from streamweave_lab.operators.contents.layouts import Samples, layout_of
+from streamweave_lab.operators.deep_copies.copies import only_scalars
 
 _SAMPLE_SIZE = 32
 """How many parts of a container are measured."""
@@ -21,8 +22,6 @@ _MAX_VISITS = 12
 _MAX_DEPTH = 6
 _SHORT_TUPLE = 8
 """Tuples with at most so many parts are measured column by column, which is faster."""
-
-_only_scalars = SCALARS.issuperset
 
 
 def sizes_of(values: Sequence[Any], depth: int = _MAX_DEPTH) -> list[int]:
@@ -63,7 +62,7 @@ def size_of(value: Any, visits: int = _MAX_VISITS, depth: int = _MAX_DEPTH) -> i
 
 
 def _size_of_all(parts: Sequence[Any], visits: int, depth: int) -> int:
-    if _only_scalars(map(type, parts)):
+    if only_scalars(map(type, parts)):
         return sum(map(getsizeof, parts))
     nested = [part for part in parts if type(part) not in SCALARS]
     visited = nested[:visits]

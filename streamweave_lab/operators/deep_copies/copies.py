@@ -44,7 +44,7 @@ _WORK_PER_ENTRY = 100
 _CHUNK = 128
 """How many entries of a large container are taken at a time."""
 
-_only_scalars = SCALARS.issuperset
+only_scalars = SCALARS.issuperset
 _only_tuples_and_scalars = (SCALARS | {tuple}).issuperset
 
 
@@ -170,13 +170,13 @@ class Copier:
         if self.budget < 0:
             raise OverBudgetError
         # The closer check for nested tuples pays off only if there are many parts.
-        if _only_scalars(map(type, parts)) or (len(parts) > _NESTED_COST and self._are_immutable(parts)):
+        if only_scalars(map(type, parts)) or (len(parts) > _NESTED_COST and self._are_immutable(parts)):
             copied = shape.shallow(value) if shape.shallow else value
         else:
             copies = [part if type(part) in SCALARS else self.at_once(part) for part in parts]
             copied = _rebuilt(shape, value, parts, copies)
         # The parts of a dict are only its values, so its keys are still to be copied.
-        if kind in DICTS and self._purpose == "snapshot" and not _only_scalars(map(type, value)):
+        if kind in DICTS and self._purpose == "snapshot" and not only_scalars(map(type, value)):
             _replace_keys(copied, [self.at_once(key) for key in value])
         return copied if copied is value else self._remember(value, copied)
 
@@ -265,7 +265,7 @@ class Copier:
         Return False if the check exceeds the budget.
         """
         budget = self.budget
-        while not _only_scalars(kinds := set(map(type, values))):
+        while not only_scalars(kinds := set(map(type, values))):
             if not _only_tuples_and_scalars(kinds):
                 return False
             tuples = values if len(kinds) == 1 else [value for value in values if type(value) is tuple]

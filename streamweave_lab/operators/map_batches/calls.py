@@ -30,13 +30,12 @@ from streamweave_lab.operators.map_batches.formats import (
     as_format,
     nested_cells,
 )
-from streamweave_lab.operators.map_batches.order import doubt_about_order
+from streamweave_lab.operators.map_batches.order import Arrays, doubt_about_order
 from streamweave_lab.operators.reshaping.base import Row, row_of
 
 if TYPE_CHECKING:
     from streamweave_lab.operators.map_batches.node import MapBatches
 
-_Arrays = dict[str, Any]
 _MOST_PYTHON_ROWS = 4096
 """Arrow keeps the event loop waiting while it converts a column of Python values."""
 _MANY_REFUSED = 100
@@ -152,7 +151,7 @@ class TableCalls:
                 f"port error to see the traceback",
             )
 
-    def _call(self, f: Callable[[Any], Any], items: Any, given: _Arrays) -> Sequence[Any]:
+    def _call(self, f: Callable[[Any], Any], items: Any, given: Arrays) -> Sequence[Any]:
         for name, array in given.items():
             if array.null_count == len(array) and name in self._types:
                 given[name] = pa.nulls(len(array), self._types[name])
@@ -172,7 +171,7 @@ class TableCalls:
                 return _as_columns(items, [*arrays], changed)
         return _as_rows([*map(row_of, items)], [*arrays], changed)
 
-    def _arrays(self, items: Any) -> _Arrays:
+    def _arrays(self, items: Any) -> Arrays:
         if isinstance(items, Columns):
             with suppress(NeedsRows):
                 table = items.table()
@@ -211,7 +210,7 @@ def _joined(parts: Sequence[Any]) -> Any:
     return [*chain.from_iterable(parts)]
 
 
-def _as_columns(items: Columns, names: list[str], changed: _Arrays) -> Columns:
+def _as_columns(items: Columns, names: list[str], changed: Arrays) -> Columns:
     """Return the result as columns. Raises: NeedsRows unless Python is sure to hold all its values."""
     for name, array in changed.items():
         if not is_plain(array.type):
@@ -225,7 +224,7 @@ def _as_columns(items: Columns, names: list[str], changed: _Arrays) -> Columns:
     return Columns(DerivedBlock(len(items), {name: fields[name] for name in names}))
 
 
-def _as_rows(rows: list[Row], names: list[str], changed: _Arrays) -> list[Row]:
+def _as_rows(rows: list[Row], names: list[str], changed: Arrays) -> list[Row]:
     """Return the result as rows. A field that a row lacks stays absent, unless the function has changed its column."""
     cells = {name: each if type(each) is NestedCells else python_values(each) for name, each in changed.items()}
     new_cells = as_dicts(cells, len(rows))

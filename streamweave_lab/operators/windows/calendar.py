@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Literal, Self
 
+from streamweave_lab.helpers.durations import DAY
 from streamweave_lab.helpers.showing import show
-from streamweave_lab.operators.exact_time import DAY
 from streamweave_lab.operators.windows.sizes import Tumbling
 
 if TYPE_CHECKING:

@@ -14,9 +14,9 @@ from typing import Any
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.node import Node
-from streamweave_lab.helpers.durations import Duration, as_seconds, seconds_above_zero
+from streamweave_lab.helpers.durations import DAY, Duration, as_seconds, seconds_above_zero
 from streamweave_lab.helpers.showing import show
-from streamweave_lab.operators.exact_time import DAY, DailyMarks, granularity
+from streamweave_lab.operators.exact_time import DailyMarks, granularity
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.folds.several import combined, refuse_previous, refuse_uncalled
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling

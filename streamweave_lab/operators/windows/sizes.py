@@ -21,9 +21,9 @@ from numbers import Real
 from typing import TYPE_CHECKING, Any, Self, get_args, overload
 
 from streamweave_lab.graph.fields.no_values import NoValue
-from streamweave_lab.helpers.durations import Duration, as_seconds
+from streamweave_lab.helpers.durations import DAY, Duration, as_seconds
 from streamweave_lab.helpers.showing import show
-from streamweave_lab.operators.exact_time import DAY, DailyMarks, Grid, common, exact
+from streamweave_lab.operators.exact_time import DailyMarks, Grid, common, exact
 from streamweave_lab.operators.windows.shifted_grid import ShiftedGrid
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from streamweave_lab.config.tuning import section_among
-from streamweave_lab.helpers.showing import printable
+from streamweave_lab.helpers.showing import json_literal, printable
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.lateness.answer import number_text
 
@@ -56,7 +56,7 @@ class Advice:
         if len(self.tuning) > 1:
             return f"run.tune({json.dumps(self.tuning, ensure_ascii=False)})"
         ((node, arguments),) = self.tuning.items()
-        return f"run.tune({_quoted(node)}, {_keywords(arguments)})"
+        return f"run.tune({json_literal(node)}, {_keywords(arguments)})"
 
     @property
     def sentence(self) -> str:
@@ -84,7 +84,7 @@ def offer(
 ) -> Advice:
     """Return an Advice, with the lines for the program and for the file."""
     tuning = {name: {key: _plain(value) for key, value in each.items()} for name, each in tuning.items()}
-    code = [f"{status.node(name).kind}({_quoted(name)}, ..., {_keywords(each)})" for name, each in tuning.items()]
+    code = [f"{status.node(name).kind}({json_literal(name)}, ..., {_keywords(each)})" for name, each in tuning.items()]
     section = section_among(status.config.sources if status.config else (), status.tunable)
     tables = [_table(section, name, each) for name, each in tuning.items()]
     return Advice(
@@ -113,15 +113,10 @@ def _plain(value: float) -> float:
     return int(value) if value == int(value) else value
 
 
-def _quoted(name: str) -> str:
-    """Return a name as a string of Python, which is also one of TOML."""
-    return json.dumps(name, ensure_ascii=False)
-
-
 def _keywords(arguments: dict[str, float]) -> str:
     return ", ".join(f"{name}={number_text(value)}" for name, value in arguments.items())
 
 
 def _table(section: str, node: str, arguments: dict[str, float]) -> str:
-    key = _quoted(node) if "." in node else node
+    key = json_literal(node) if "." in node else node
     return "\n".join([f"[{section}.{key}]", *(f"{name} = {number_text(value)}" for name, value in arguments.items())])

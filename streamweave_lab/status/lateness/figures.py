@@ -15,12 +15,11 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
+from streamweave_lab.helpers.durations import DAY, HOUR
 from streamweave_lab.helpers.grouping import totals
 
 _MINUTE = 60
-_HOUR = 3600
-_DAY = 86_400
-_YEAR = 365 * _DAY
+_YEAR = 365 * DAY
 _TO_TEN = (1, 1.5, 2, 3, 4, 5, 6, 8)  # round numbers below ten
 _TO_SIXTY = (*_TO_TEN, 10, 12, 15, 20, 25, 30, 40, 50)
 
@@ -28,8 +27,8 @@ STEPS: tuple[float, ...] = (
     0.0,
     *(n / divisor for divisor in (1000, 100, 10) for n in _TO_TEN),  # 1 ms to 0.8 s
     *(float(n * unit) for unit in (1, _MINUTE) for n in _TO_SIXTY),
-    *(float(n * _HOUR) for n in (*_TO_TEN, 10, 12, 15, 20)),
-    *(float(n * _DAY) for n in (*_TO_TEN, 10, 14, 21, 30, 45, 60, 90, 120, 180, 270)),
+    *(float(n * HOUR) for n in (*_TO_TEN, 10, 12, 15, 20)),
+    *(float(n * DAY) for n in (*_TO_TEN, 10, 14, 21, 30, 45, 60, 90, 120, 180, 270)),
     *(float(n * _YEAR) for n in (*_TO_TEN, 10)),
 )
 """The bounds of the histogram, in seconds: round numbers, each at most one and a half times the one before."""

@@ -10,6 +10,7 @@ from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.graph.facts import declared_facts
+from streamweave_lab.helpers.durations import HOUR
 from streamweave_lab.helpers.showing import byte_size
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.signals.figures import Limit
@@ -18,7 +19,6 @@ from streamweave_lab.status.signals.overview import amount_text, time_text
 from streamweave_lab.status.signals.retained_logs import FULL_RATIO, LOG, is_large, log_sentence
 from streamweave_lab.status.signals.time_series import SteadyGrowth
 
-_HOUR = 3600
 _NEAR = 5
 """A limit is near if it is reached within so many times the seconds for which the trend has lasted."""
 _FORESEEABLE = 300
@@ -130,7 +130,7 @@ def _judge_state(
 ) -> None:
     """Note the growth of a node's state, and find it if it fills the memory or the node never forgets."""
     if growth.goes_on_for == inf and growth.trends[0].seconds >= _LASTING_SECONDS:
-        look.figures[node.name]["state_growth"] = growth.trends[0].rate * _HOUR
+        look.figures[node.name]["state_growth"] = growth.trends[0].rate * HOUR
     own = (each for each in nearing if (each.node, each.unit) == (node.name, node.state_unit))
     hold = next(own, None) if node.keeps_for_ever and growth.has_new_entries else None
     for trend in growth.trends:
@@ -140,7 +140,7 @@ def _judge_state(
         limit = min(lefts, key=lefts.__getitem__)
         left = lefts[limit]
         if left <= min(growth.goes_on_for, look.ends_in) and _matters(look, node, trend, left):
-            look.figures[node.name]["state_growth"] = trend.rate * _HOUR
+            look.figures[node.name]["state_growth"] = trend.rate * HOUR
             sentence = _state_sentence(node, growth, trend, limit, left)
             look.find("growing state", node.name, sentence, limit if left < inf else None, left)
             if left < inf:
@@ -247,4 +247,4 @@ def _what_takes_memory(look: StatusLook, trend: SteadyGrowth) -> str:
 
 def _hourly(trend: SteadyGrowth) -> int:
     """Return the growth of an hour, rounded to two digits."""
-    return round(float(f"{trend.rate * _HOUR:.2g}"))
+    return round(float(f"{trend.rate * HOUR:.2g}"))

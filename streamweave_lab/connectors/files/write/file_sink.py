@@ -40,6 +40,7 @@ from streamweave_lab.connectors.files.write.own_files import OwnFiles
 from streamweave_lab.connectors.files.write.partitioned.notes import notes_of, proven_files
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning, warn_of_braces
 from streamweave_lab.connectors.files.write.replacement import Replacement
+from streamweave_lab.connectors.files.write.table import FIRST_DATE
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.expressions import col
@@ -53,8 +54,6 @@ from streamweave_lab.state.file_errors import explain_errors
 if TYPE_CHECKING:
     from streamweave_lab.connectors.files.objects import ObjectFolder
 
-_FIRST_DATE = 10_000
-"""From here on, a number in the name of somebody else's file is taken for a date, and not mentioned."""
 _MAX_NAMES = 3
 
 
@@ -377,7 +376,7 @@ class FileSink(DestinationSink, TakesColumns):
     def _doubtful(self, alike: dict[Path, OwnFiles]) -> list[Path]:
         """Return the files that a user may take for this sink's, although nothing proves that."""
         path = self._as_it_was_on(None)._full_path()
-        limit = max([_FIRST_DATE, *(own.last_number() for own in set(alike.values()))])
+        limit = max([FIRST_DATE, *(own.last_number() for own in set(alike.values()))])
         return [file for file, own in alike.items() if number_of(path, file) < limit and not own.has(file)]
 
     def _cannot_prove(self, files: Sequence[Path]) -> str:

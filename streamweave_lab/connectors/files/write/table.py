@@ -36,7 +36,7 @@ Shape = dict[str, Any]
 
 _MAX_READ = 64
 """Of a large table, only so many of the newest files are read, and as many from all its history."""
-_FIRST_DATE = 10_000
+FIRST_DATE = 10_000
 """From here on, a number in the name of somebody else's file is taken for a date, and the file for another table."""
 _ANNOUNCED = "columns-1"
 _MISSING = "missing"
@@ -204,7 +204,7 @@ class Table:
         if whole._partitioning is not None:
             return list(path.parent.glob(whole._partitioning.pattern()))
         own = OwnFiles(whole)
-        return [file for file in files_by_shard(path) if number_of(path, file) < _FIRST_DATE or own.has(file)]
+        return [file for file in files_by_shard(path) if number_of(path, file) < FIRST_DATE or own.has(file)]
 
     def _proven_files(self) -> set[Path]:
         return {file for sink in self._sink._known_copies() for file in sink._old_files()}

@@ -15,8 +15,8 @@ import pyarrow as pa
 from streamweave_lab.columns.vector import numbers_of
 from streamweave_lab.connectors.formats.arrow.pandas_metadata import period_frequency
 from streamweave_lab.connectors.formats.arrow.values import fields_in, leaves, values_for
+from streamweave_lab.helpers.durations import DAY
 
-_SECONDS_PER_DAY = 86_400
 _DAYS = range((date(2, 1, 1) - date(1970, 1, 1)).days, (date(9999, 1, 1) - date(1970, 1, 1)).days)
 """The days since 1970 that a Python datetime can hold in every time zone."""
 _NANOSECOND_DAYS = range(-106_000, 106_000)
@@ -97,7 +97,7 @@ def _check_times(column: Any) -> None:
     """Check timestamps, dates or durations."""
     kind = column.type
     unit = getattr(kind, "unit", "ms")  # date64 counts milliseconds
-    ticks_per_day = 1 if _types.is_date32(kind) else _SECONDS_PER_DAY * _TICKS_PER_SECOND[unit]
+    ticks_per_day = 1 if _types.is_date32(kind) else DAY * _TICKS_PER_SECOND[unit]
     for ticks in _extremes(column.view(pa.int32() if ticks_per_day == 1 else pa.int64())):
         if ticks // ticks_per_day not in (_NANOSECOND_DAYS if unit == "ns" else _DAYS):
             raise OverflowError

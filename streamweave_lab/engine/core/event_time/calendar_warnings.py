@@ -23,12 +23,11 @@ from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import TimeOrigin
 from streamweave_lab.graph.values.time_parser import parse_time
 from streamweave_lab.graph.walks import edges_with_times_of
-from streamweave_lab.operators.exact_time import DAY
+from streamweave_lab.helpers.durations import DAY, HOUR
 from streamweave_lab.operators.windows.calendar import WEEK, Calendar
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.operators.windows.sizes import ZONE_GRAIN, Sliding, Tumbling
 
-_HOUR = 3600
 _SEASON = 30 * DAY
 """Seconds of event time after which an item is checked for its zone again. An offset in a text changes with the season.
 """
@@ -159,7 +158,7 @@ def _offset_that_matters(starts: Tumbling, zone: tzinfo, times: Sequence[float])
     """Return the zone's offset from UTC in seconds, if it moves one of `times` into another window; else 0."""
     with suppress(ValueError, OverflowError, OSError):  # a time that no datetime can hold
         offsets_line_up = all(_offset(zone, time) % starts.seconds == 0 for time in (times[0], times[-1]))
-        no_clock_change_matters = zone is UTC or starts.seconds <= _HOUR or abs(times[-1] - times[0]) < _SEASON
+        no_clock_change_matters = zone is UTC or starts.seconds <= HOUR or abs(times[-1] - times[0]) < _SEASON
         if offsets_line_up and no_clock_change_matters:
             return 0
         # Check only the first and the last time of each window, because an offset moves those out first.

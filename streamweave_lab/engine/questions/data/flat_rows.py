@@ -25,8 +25,7 @@ from streamweave_lab.engine.events.item_cells import LONGEST_CELL
 from streamweave_lab.engine.events.item_texts import LONGEST_SECRET, ItemTexts
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Failure
-from streamweave_lab.graph.changes.row_change import RowChange
-from streamweave_lab.graph.items.change_columns import row_in
+from streamweave_lab.graph.changes.row_change import RowChange, newest_row
 from streamweave_lab.graph.items.item_fields import fields_of
 from streamweave_lab.graph.items.redaction import redact_item, show_item
 from streamweave_lab.graph.values.missing import is_missing
@@ -130,7 +129,7 @@ class Flattener:
     def _row(self, item: Any) -> FlatRow:
         texts = self._texts
         if type(item) is RowChange:
-            item = row_in(item)
+            item = newest_row(item)
         if texts.redact is not show_item:
             item = redact_item(texts.redact, self._port, item)
             if not (texts.may_split(item) or is_number(item)):

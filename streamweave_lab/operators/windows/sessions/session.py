@@ -55,6 +55,7 @@ from streamweave_lab.operators.windows.sessions.session_list import (
     UNSENT_ITEMS,
     OpenSession,
     SessionList,
+    start_of,
 )
 from streamweave_lab.operators.windows.sizes import Session, Tumbling
 from streamweave_lab.operators.windows.window_state import (
@@ -77,7 +78,6 @@ MAX_IN_TUPLE = 16
 _SORTED_AT_ONCE = 1000
 """How many due sessions are sorted between two pauses."""
 
-_start_of = itemgetter(START)
 _end_of = itemgetter(END)
 
 _Sessions = tuple[OpenSession, ...] | SessionList
@@ -208,7 +208,7 @@ class SessionState(WindowState):
             overlapped: tuple[OpenSession, ...] = ()
         elif isinstance(of_key, tuple):
             low = bisect_right(of_key, time, key=_end_of)
-            high = bisect_left(of_key, end, low, key=_start_of)
+            high = bisect_left(of_key, end, low, key=start_of)
             overlapped = of_key[low:high]
         else:
             overlapped = tuple(takewhile(lambda session: session[START] < end, of_key.after(time)))

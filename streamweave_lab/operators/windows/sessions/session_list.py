@@ -37,7 +37,7 @@ ACCUMULATOR: Final = 5
 MAX_BLOCK_LENGTH = 512
 """How many sessions a block may have."""
 
-_start_of = itemgetter(START)
+start_of = itemgetter(START)
 
 
 class SessionList:
@@ -66,7 +66,7 @@ class SessionList:
         if not blocks:
             return
         block = blocks[block_index]
-        index = max(0, bisect_right(block, time, key=_start_of) - 1)
+        index = max(0, bisect_right(block, time, key=start_of) - 1)
         if block[index][END] <= time:
             index += 1
         yield from islice(block, index, None)
@@ -82,7 +82,7 @@ class SessionList:
             self._blocks = [[]]
             self._starts = [new[START]]
         block = self._blocks[block_index]
-        block.insert(bisect_right(block, new[START], key=_start_of), new)
+        block.insert(bisect_right(block, new[START], key=start_of), new)
         self._starts[block_index] = block[0][START]
         self._length += 1
         if len(block) > MAX_BLOCK_LENGTH:
@@ -94,7 +94,7 @@ class SessionList:
         """Remove a session, which must be in the list."""
         block_index = bisect_right(self._starts, session[START]) - 1
         block = self._blocks[block_index]
-        del block[bisect_right(block, session[START], key=_start_of) - 1]
+        del block[bisect_right(block, session[START], key=start_of) - 1]
         if block:
             self._starts[block_index] = block[0][START]
         else:

@@ -29,7 +29,7 @@ from psycopg.sql import SQL
 from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.helpers.clock import SYSTEM_CLOCK
 from streamweave_lab.state.file_errors import InUseError
-from streamweave_lab.state.lease import Lease, LeaseOwner, Write
+from streamweave_lab.state.lease import WHEN_FREE, Lease, LeaseOwner, Write
 from streamweave_lab.state.outages import lock_wait_ms, may_wait, without_waiting
 from streamweave_lab.state.stores.database import Database
 from streamweave_lab.state.stores.postgres import lookout
@@ -52,7 +52,6 @@ _ENTER = "UPDATE streamweave_leases SET owner = ? WHERE graph = ?"
 _SET = """SELECT set_config(name, value, ?)
     FROM pg_settings JOIN unnest(?::text[], ?::text[]) AS ours (name, value) USING (name)"""
 """Applies settings, given as is_local, names and values. It leaves out those that an older server does not know."""
-_WHEN_FREE = "the store is free as soon as that process has ended"
 
 _NOTICED_AFTER = 1.0
 """Seconds within which the server notices that a process has ended."""
@@ -163,7 +162,7 @@ class PostgresLease(Lease):
             if holder is not None:
                 owner = LeaseOwner.from_json(holder[0])
                 if now >= deadline or owner == unless:
-                    return self.held_by(owner, _WHEN_FREE)
+                    return self.held_by(owner, WHEN_FREE)
             elif not may_wait():
                 raise InUseError(f"{self.what} is back after an outage, and waits for the run that had {self.graph!r}")
             Event().wait(0.1)
