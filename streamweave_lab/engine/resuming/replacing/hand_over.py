@@ -157,14 +157,14 @@ class HandOver(Replacing):
             if is_running_or_paused(earlier):
                 await self._try_and_suspend(self._require_hand_over_from(earlier))
             await self._wait_with_notice(run, earlier, earlier._until_over())
-        if self._handed_over.left is None:
+        if (left := self._handed_over.left) is None:
             return "which has left no state"
         prepare = self._resume_from_what_is_left
         if run.core.clock is SYSTEM_CLOCK:  # encoding a large state takes seconds, and must not block the loop
             self._prepared_resume = await asyncio.to_thread(outcome_of, prepare)
         else:  # virtual time
             self._prepared_resume = outcome_of(prepare)
-        return "which has handed over its state; nothing was dropped"
+        return "which has handed over its state; nothing was dropped" if left.earlier is None else "which has failed"
 
     async def _try_and_suspend(self, earlier: LocalRun) -> None:
         """Suspend `earlier`. If `check` could not try its state, do that first."""

@@ -557,3 +557,31 @@ def test_a_resume_on_workers_names_new_code_once(tmp_path):
     assert asyncio.run(changes(lambda n: n * 2, 3)) == []
     assert asyncio.run(changes(lambda n: n * 2, 5)) == []
     assert asyncio.run(changes(lambda n: n * 3, 7)) == ["new code: gross; earlier results are from the old code"]
+
+
+@pytest.mark.filterwarnings("ignore:run '.*:RuntimeWarning")
+def test_a_run_that_fails_while_it_suspends_is_not_said_to_have_handed_over():
+    class BreaksAtTheEnd(sw.Sink[int], sw.Committing):
+        is_closed = False
+
+        def on_item(self, item):
+            pass
+
+        def closed(self):
+            self.is_closed = True
+
+        def committed(self, state):
+            if self.is_closed:
+                raise ValueError("broken")
+
+    async def main():
+        old = sw.Graph("g", sw.Replay("rows", range(100), every=1) >> BreaksAtTheEnd("out")).start()
+        await asyncio.sleep(5)
+        new = sw.Graph("g", sw.Replay("rows", range(100), every=1) >> sw.Count("out")).start(resume=True)
+        await new.done()
+        return old, new
+
+    old, new = run_virtual(main())
+    assert old.failure is not None
+    (replaced,) = said(new, "run.replaced")
+    assert replaced.endswith("which has failed")
