@@ -15,7 +15,7 @@ SMALL_BUFFERS = {
     "engine.core.snapshots.changed_keys": {"_FRAME_WEIGHT": 8000},
     "state.pieces": {"PIECE_BYTES": 80_000},
     "state.savepoints": {"_SMALL_BYTES": 10_000},
-    "state.codec.frame_spool": {"IN_MEMORY_BYTES": 10_000, "_LONGEST_WAIT_SECONDS": 60},
+    "state.codec.delta_spool": {"IN_MEMORY_BYTES": 10_000, "_LONGEST_WAIT_SECONDS": 60},
     "state.spool": {"IN_MEMORY_BYTES": 10_000},
     "state.stores.piece_logs.stored_form": {"IN_MEMORY_BYTES": 10_000},
 }

@@ -153,9 +153,9 @@ def test_unknown_names_and_verbs_name_the_nearest_without_a_traceback(flights: K
 
 def test_names_are_escaped_where_they_meet_html(kernel: Kernel) -> None:
     shown = kernel.cell(
-        "from streamweave_lab.jupyter.magics import Asked, Table\n"
+        "from streamweave_lab.jupyter.magics import Asked, TextTable\n"
         "from concurrent.futures import Future\n"
-        "print(Asked('drain', '<b>', Future())._repr_html_(), Table('<i>', ['<u>'], [['<s>']])._repr_html_())"
+        "print(Asked('drain', '<b>', Future())._repr_html_(), TextTable('<i>', ['<u>'], [['<s>']])._repr_html_())"
     )
     assert not [tag for tag in ("<i>", "<u>", "<s>", "<b><b>") if tag in shown.printed]
 
