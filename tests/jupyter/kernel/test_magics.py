@@ -157,6 +157,7 @@ def test_names_are_escaped_where_they_meet_html(kernel: Kernel) -> None:
         "from concurrent.futures import Future\n"
         "print(Asked('drain', '<b>', Future())._repr_html_(), TextTable('<i>', ['<u>'], [['<s>']])._repr_html_())"
     )
+    assert "&lt;s&gt;" in shown.printed
     assert not [tag for tag in ("<i>", "<u>", "<s>", "<b><b>") if tag in shown.printed]
 
 
