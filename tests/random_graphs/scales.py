@@ -19,7 +19,7 @@ _TINY_THRESHOLDS = {
     "operators.clocked.throttle": {"_TOLERATED_OUTDATED": 2},
     "operators.clocked.timers": {"_TOLERATED_CANCELLED": 2},
     "operators.collected.items": {"_FEWEST_ROWS": 3, "_ROWS_AT_ONCE": 5},
-    "operators.combining.enrich": {"_ITEMS_PER_TURN": 2},
+    "operators.combining.enriching.by_event_time": {"_ITEMS_PER_TURN": 2},
     "operators.combining.join": {"_PAIRS_PER_TURN": 2, "_FORGOTTEN_AT_ONCE": 3},
     "operators.combining.matching.buffering": {"FEWEST_ROWS": 2},
     "operators.combining.merge": {"_ITEMS_PER_TURN": 2},
