@@ -64,7 +64,8 @@ def keep_history(run: BaseRun, path: str | PathLike[str], reloads: Reloads, emit
     """Write the run's configuration versions to a journal file."""
     from streamweave_lab.ops.config import journal
 
-    journal.keep_history(run, path, reloads, emit)
+    with run.changes.first_version_lock:
+        journal.keep_history(run, path, reloads, emit)
 
 
 def watch_config(run: BaseRun, *, verify: Duration) -> Watch:

@@ -23,6 +23,7 @@ from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from contextvars import copy_context
 from dataclasses import replace
+from threading import Lock
 from typing import Any, NamedTuple, Protocol
 
 from streamweave_lab.config.diff import Change, Plan, plan, plan_change
@@ -105,6 +106,8 @@ class Changes:
         """The run before the change that is under way, and for how many seconds that change is to be watched."""
         self._start = (clock.wall(), actor())
         """When the run was started, and by whom."""
+        self.first_version_lock = Lock()
+        """`begin_with` changes the first version, and `keep_history` numbers it anew, perhaps in another thread."""
         if run.config is not None:
             self.begin_history()
 
@@ -121,19 +124,20 @@ class Changes:
         """Give a run that has not begun another first configuration, as when it takes values from the earlier run."""
         if config is self._run.config:
             return
-        self._run.config = config
-        started = next((version for version in self.history if version.outcome == "started"), None)
-        if started is None:
-            self.begin_history()
-            return
-        config = self._present_config()
-        started = replace(started, **facts_about(config))
-        self.history.put(started, config)
-        if self.history.keeper is not None:
-            try:
-                self.history.keeper(started)
-            except user_failure() as error:
-                self._tell_of_journal(error)
+        with self.first_version_lock:
+            self._run.config = config
+            started = next((version for version in self.history if version.outcome == "started"), None)
+            if started is None:
+                self.begin_history()
+                return
+            config = self._present_config()
+            started = replace(started, **facts_about(config))
+            self.history.put(started, config)
+            if self.history.keeper is not None:
+                try:
+                    self.history.keeper(started)
+                except user_failure() as error:
+                    self._tell_of_journal(error)
 
     async def carry_out(self, request: ConfigRequest, verify: float) -> Reloaded:
         """Apply a request or refuse it as a whole. Then watch the run for `verify` seconds."""

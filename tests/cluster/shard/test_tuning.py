@@ -6,6 +6,7 @@ import asyncio
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from pathlib import Path
+from threading import Event
 from typing import Any
 
 import pytest
@@ -17,6 +18,8 @@ from streamweave_lab.cluster.coordinator import config_target, repairs
 from streamweave_lab.cluster.messages import Job, ShardOrders
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.hosted_shard import HostedShard
+from streamweave_lab.engine.reconfigure.changes import Changes
+from streamweave_lab.ops.config.journal import Journal
 from tests.cluster.shard.test_at_rest import Worker
 from tests.slips.operating import WorkerInThisProcess
 from tests.waiting import until
@@ -235,5 +238,36 @@ def test_tuning_from_a_file_holds_from_the_start_and_a_resume_without_it_says_wh
         (differs,) = (event.message for event in again.events if event.event == "config.differs")
         await again.stop()
         assert "tax.concurrency" in differs
+
+    asyncio.run(main())
+
+
+def test_the_history_has_the_kept_tuning_if_that_is_found_while_the_journal_is_written(store, tmp_path, monkeypatch):
+    is_writing, has_come, has_begun = Event(), Event(), Event()
+    write, begin_with = Journal.write, Changes.begin_with
+
+    def write_slowly(journal, version):
+        if not is_writing.is_set():
+            is_writing.set()
+            assert has_come.wait(60)
+            has_begun.wait(0.2)  # this times out if `begin_with` waits for the journal, as it must
+        write(journal, version)
+
+    def begin_meanwhile(changes, config):
+        assert is_writing.wait(60)
+        has_come.set()
+        begin_with(changes, config)
+        has_begun.set()
+
+    async def main() -> None:
+        run = await started(store)
+        await run.tune("tax", concurrency=16)  # the next run finds this only when it has ended this one
+        monkeypatch.setattr(Journal, "write", write_slowly)
+        monkeypatch.setattr(Changes, "begin_with", begin_meanwhile)
+        run = graph().start(store=store, resume=True, workers=1, shards=SHARDS)
+        run.keep_history(tmp_path / "journal")
+        await run.started()
+        await run.stop()
+        assert run.history.versions[0].values == {"tune": {"tax": {"concurrency": 16}}}
 
     asyncio.run(main())
