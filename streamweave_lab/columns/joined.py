@@ -26,14 +26,14 @@ _FEW_ROWS = 2048
 class JoinedBlock(Block):
     """The rows of `parts`, one after the other, with the `names` of the first. Messages say `called` for the parts.
 
-    Python values are slower to make here than in the parts. So `on_rows` is told for how many rows they are made.
+    This block makes Python rows more slowly than its parts do. So it calls `on_rows` with the number that it makes.
     """
 
     def __init__(
         self, parts: Sequence[Columns], called: str = "its batches", on_rows: Callable[[int], None] | None = None
     ) -> None:
         first = parts[0].block
-        # These are no methods, so that no cycle keeps the columns alive.
+        # Bound methods would make a reference cycle, which would keep the columns alive.
         pieces = partial(_pieces, parts, [*accumulate(map(len, parts), initial=0)], on_rows)
         super().__init__(
             length=sum(map(len, parts)),

@@ -1,4 +1,4 @@
-"""What comes after a failure or a stop does not change how the run ends."""
+"""Once a run has failed or was stopped, later errors and requests do not change how it ends."""
 
 import asyncio
 

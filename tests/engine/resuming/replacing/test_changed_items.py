@@ -14,7 +14,7 @@ import streamweave_lab as sw
 from streamweave_lab.engine.core.failures.first_items import FIRST_ITEMS
 from streamweave_lab.errors import RunFailedError
 from streamweave_lab.testing.loop import run_virtual
-from tests.engine.resuming.replacing.test_after_failure import no_earlier_runs, one_after_the_other, store  # noqa: F401
+from tests.engine.resuming.replacing.test_after_failure import no_earlier_runs, one_after_the_other, store  # noqa: F401 - fixtures
 
 # ruff: noqa: F811 - the imported fixtures are arguments
 

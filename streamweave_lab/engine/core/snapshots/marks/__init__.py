@@ -1,4 +1,4 @@
-"""What a snapshot notes about its node, such as its arguments and its code, and how a resume checks these marks.
+"""A snapshot records its node's arguments and code as *marks*. A resume compares them with the present node.
 
 Read `made_with.py` first: it refuses a resume whose node has other arguments.
 """
