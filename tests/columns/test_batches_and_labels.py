@@ -11,7 +11,11 @@ import pyarrow as pa
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.columns.vector import KnownLabels, distinct_of, vector_of
+from streamweave_lab.columns.batch import Columns
+from streamweave_lab.columns.copied import ArrowBlock
+from streamweave_lab.columns.joined import JoinedBlock
+from streamweave_lab.columns.vector import KnownLabels, distinct_of, joined_vector, vector_of
+from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.on_columns.placing import intervals
 
 
@@ -113,3 +117,16 @@ def test_few_and_many_different_texts_are_compared_as_python_does(count, form, c
     run = sw.Graph("users", kept >> sw.Collect("out")).run_to_end()
     assert sorted(row["n"] for row in run["out"].items) == [n for n, user in enumerate(users) if n % 3 and holds(user)]
     assert run.status().node("kept").on_columns
+
+
+def test_joined_vectors_keep_their_values_although_their_labels_differ() -> None:
+    parts = [["a", "b", None], ["c", "b"], ["b"]]
+    joined = joined_vector([vector_of("sku", pa.array(part), {}) for part in parts])
+    assert joined.tolist() == ["a", "b", None, "c", "b", "b"]
+
+
+def test_times_of_different_zones_are_not_joined_under_the_first_zone() -> None:
+    arrays = [pa.array([0], pa.timestamp("us", zone)) for zone in ("Europe/Berlin", "Asia/Tokyo")]
+    parts = [Columns(ArrowBlock(1, {"at": array}, {})) for array in arrays]
+    with pytest.raises(NeedsRows, match="different types"):
+        Columns(JoinedBlock(parts)).vector("at")

@@ -118,6 +118,13 @@ def test_no_trace_makes_more_calls_than_it_has_said(seed, capsys):
     assert 0 < len(calls) <= int(re.findall(r"(\d+) (?:real call|calls|in all)", told)[-1])
 
 
+def test_a_batch_is_halved_until_its_bad_item_is_alone():
+    call = sw.Call("ask", lambda batch: [8 // n for n in batch], batch=8, split=True)
+    trace = job(rows(8), call).extended(call.error >> sw.Collect("bad")).trace()
+    assert trace.results["out"] == [8 // n for n in range(1, 8)]
+    assert [each.item for each in trace.results["bad"]] == [0]
+
+
 def test_a_rate_by_cost_cuts_batches_and_refuses_items(capsys):
     call = noting(batches := [], batch=8, rate=sw.Rate("10/50ms", cost=float))
     trace = job(sw.Replay("rows", [4, 4, 11, 4]), call).extended(call.error >> sw.Collect("bad")).trace()

@@ -1,9 +1,11 @@
 """An aggregate whose name means something else elsewhere keeps its meaning, and names the explicit form."""
 
+import numpy as np
 import pandas as pd
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.errors import RunFailedError
 
 ROWS = [{"at": n, "x": n % 10, "odd": n % 2 == 1} for n in range(3000)]
 
@@ -35,3 +37,16 @@ def test_the_count_of_a_condition_warns_once_that_it_counts_false(rows, conditio
 @pytest.mark.parametrize("counted", ["odd", sw.col("x") >= 0, lambda row: row["x"]])
 def test_a_field_a_number_and_a_condition_that_always_holds_are_counted_silently(rows, counted):
     assert result(sw.count(counted), rows) == 3000
+
+
+@pytest.mark.parametrize("size", [sw.Tumbling("100s"), sw.Sliding("100s", every="2s")], ids=["one pane", "slices"])
+def test_of_items_with_equal_by_the_first_is_the_earliest_and_the_last_the_latest(size):
+    window = sw.Window("w", {"first": sw.first("at", by="odd"), "last": sw.last("at", by="odd")}, size)
+    run = sw.Graph("g", sw.Replay("rows", ROWS[:100], time="at") >> window >> sw.Collect("out")).run_to_end()
+    assert (0, 99) in [(row["first"], row["last"]) for row in run["out"].items]
+
+
+@pytest.mark.parametrize("text", ["1.5", np.str_("1.5")], ids=["Python's", "NumPy's"])
+def test_a_deviation_refuses_a_text_that_looks_like_a_number(text):
+    with pytest.raises(RunFailedError, match="number"):
+        result(sw.std(lambda _: text))
