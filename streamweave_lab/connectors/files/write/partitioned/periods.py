@@ -24,12 +24,11 @@ from typing import Any
 from urllib.parse import unquote
 
 from streamweave_lab.connectors.files.write.partitioned.paths import Partitioning
+from streamweave_lab.helpers.durations import DAY, HOUR
 
-_HOUR = 3600.0
-_DAY = 24 * _HOUR
-_ZONES = 14 * _HOUR
+_ZONES = 14 * HOUR
 """No zone is further from UTC."""
-_LONGER = tuple(days * _DAY + _ZONES for days in (1, 7, 31, 92, 366))
+_LONGER = tuple(days * DAY + _ZONES for days in (1, 7, 31, 92, 366))
 _CALENDAR = re.compile(r"\d{4}-\d\d(-\d\d([ T]\d\d.*)?)?")
 
 
@@ -72,7 +71,7 @@ class Periods:
             if (period := self._by_start.get(start)) is None:
                 period = self._by_start[start] = _Period(length, inf, last)
                 if start <= self._passed or start + length + _ZONES <= first:
-                    period.not_before = max(first, self.frontier) + min(length, _DAY)
+                    period.not_before = max(first, self.frontier) + min(length, DAY)
             period.last = max(period.last, last)
             if first < period.first:
                 period.first = first
@@ -114,7 +113,7 @@ def _period_of(partitioning: Partitioning, key: str) -> tuple[float, float]:
             start = datetime.fromisoformat(text + "YYYY-01-01"[len(text) :])
             days = {len("YYYY"): 366, len("YYYY-MM"): monthrange(start.year, start.month)[1]}.get(len(text), 1)
             is_hour = start.time() != time() or len(text) == len("YYYY-MM-DD hh")
-            periods.append((start.replace(tzinfo=start.tzinfo or UTC).timestamp(), _HOUR if is_hour else days * _DAY))
+            periods.append((start.replace(tzinfo=start.tzinfo or UTC).timestamp(), HOUR if is_hour else days * DAY))
     return min(periods, key=lambda period: period[1])
 
 
