@@ -72,7 +72,7 @@ class TopK(
 
     A Ranking has the best item first; of equal items the earlier one. It is sent when an item enters it, with that
     item's event time. Without `key` there is one ranking for all items. Rankings are of the whole stream: for the best
-    of each window use a `Window` with `lambda pane: heapq.nlargest(k, pane.items, by)`.
+    of each window use a `Window` with `sw.top`.
 
     An item on which `by` or `key` raises leaves by `error`, and so does one whose value cannot be ordered: None, NaN,
     or a value that cannot be compared with the others. If `by` is a name, missing values are skipped instead.

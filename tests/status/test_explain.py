@@ -238,6 +238,15 @@ def test_an_item_that_a_step_holds_back_holds_the_frontier() -> None:
     assert (found.facts["cause"], found.facts["held"], found.facts["input_frontier"]) == ("item held", 11, 10.0)
 
 
+def test_a_node_with_one_input_is_not_said_to_wait_for_others() -> None:
+    async def hold(run: LocalRun) -> None:
+        run.core.channels[0].held = True  # the node is idle with a queue, as it is just before its turn
+        await asyncio.sleep(10)
+
+    found = the(of(Graph("g", (Ticking() >> Count("end")).capacity(4)), then=hold), "frontier")
+    assert found.sentence.endswith("end has yet to take 4 items")
+
+
 def test_an_edge_that_a_node_leaves_full_holds_the_frontier_and_is_why_nothing_moves() -> None:
     async def hold(run: LocalRun) -> None:
         run.core.channels[0].held = True  # as a node does that waits for another input

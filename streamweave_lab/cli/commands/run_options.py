@@ -140,7 +140,7 @@ run_options = stacked(
         "--workers",
         type=click.IntRange(min=1),
         metavar="N",
-        help="Run the graph on N worker processes of this machine; `plan` shows how it is divided.",
+        help="Run the graph on N worker processes of this machine; `graph.plan()` shows how it is divided.",
     ),
     click.option(
         "--cluster", metavar="URL", help="Run the graph on the workers of this Dask scheduler, such as tls://host:8786."

@@ -113,5 +113,7 @@ class Lines(AbstractContextManager["Lines"]):
 def facts(status: Status) -> str:
     """Return the items that are done, their rate, the time left, and the event time reached."""
     # The frontier is the event time up to which all input has arrived. It is infinite at the end.
-    reached = "" if status.frontier is None or isinf(status.frontier) else f", up to {instant(status.frontier)}"
+    # A drain moves it on to that of the fastest source, although the others were not read so far.
+    frontier = None if status.drain else status.frontier
+    reached = "" if frontier is None or isinf(frontier) else f", up to {instant(frontier)}"
     return f"{progress_text(progress_of(status))}{reached}"

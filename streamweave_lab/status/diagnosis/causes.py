@@ -262,7 +262,9 @@ def _explain_step(status: Status, node: NodeStatus) -> Condition:
         )
         text = f"{node.name} holds {held_items} until {until}{queue_clause}"
         return Condition("item held", text, facts | {"input_frontier": node.frontier})
-    if queued and node.state == "idle" and status.cluster is None:  # between workers, queued items are normal
+    has_other_inputs = sum(edge.receiver == node.name for edge in status.edges) > 1
+    # Between workers, queued items are normal.
+    if queued and has_other_inputs and node.state == "idle" and status.cluster is None:
         text = f"{node.name} leaves {waiting} on {', '.join(queued)} because it waits for its other inputs"
         return Condition("blocked edge", text, facts | {"edges": {edge: edge_facts(status, edge) for edge in queued}})
     if queued:

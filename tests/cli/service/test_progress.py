@@ -7,7 +7,7 @@ from rich.console import Console
 
 from streamweave_lab import Count, Graph, Replay, Status
 from streamweave_lab.cli.service.progress_bar import Bar, Lines, facts, progress_view, watch
-from streamweave_lab.status.document import NodeStatus
+from streamweave_lab.status.document import DrainStatus, NodeStatus
 
 
 def source(name: str, position: int, total: int | None) -> NodeStatus:
@@ -40,6 +40,12 @@ def test_facts_are_items_rate_and_event_time() -> None:
     assert facts(status(source("a", 1000, 5000), frontier=0.0)) == "1,000 of 5,000 items, 500/s, 8.0 s left, up to 0 s"
     assert facts(status(source("a", 0, None))) == "0 items"
     assert facts(status(source("a", 2, 2), frontier=float("inf"))) == "2 of 2 items, 1/s"
+
+
+def test_a_drained_run_does_not_claim_the_event_time_of_its_fastest_source() -> None:
+    drain = DrainStatus(phase="over", complete=True, seconds=1.0, dropped={})
+    drained = status(source("a", 1000, 5000), state="stopped", frontier=9.0).model_copy(update={"drain": drain})
+    assert facts(drained) == "1,000 of 5,000 items, 500/s"
 
 
 def test_the_rate_is_that_of_this_process_and_not_of_what_came_before_it_went_on() -> None:
