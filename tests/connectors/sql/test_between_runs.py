@@ -17,6 +17,7 @@ from tests.connectors.tables import Table, checkpoint, table_for, warnings_of
 from tests.messages import mentions
 from tests.slips.operating import WorkerInThisProcess
 from tests.waiting import until
+from tests.warned import warnings_among
 
 OLD = [-2, -1]
 LONG = pytest.mark.long
@@ -87,7 +88,7 @@ def with_old_rows(table):
 
 
 def warned(run):
-    return [each.event for each in run.events if each.level == "warning"]
+    return [each.event for each in warnings_among(run.events)]
 
 
 def lost(run):

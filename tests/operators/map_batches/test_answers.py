@@ -12,6 +12,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import RunFailedError
+from tests.warned import warnings_among
 
 FORMS = pytest.mark.parametrize("form", [list, pa.Table.from_pylist], ids=["rows", "columns"])
 DAYS = [{"text": f"{day:02}/03/2024"} for day in range(1, 32)]
@@ -84,7 +85,7 @@ def test_the_thread_of_a_started_run_leaves_that_warning_too():
     async def main():
         run = graph(DAYS * 9, failing_twice()).start()
         await run.done()
-        return [each.event for each in run.events if each.level == "warning"]
+        return [each.event for each in warnings_among(run.events)]
 
     assert asyncio.run(main()) == ["data.error_vanished"]
 

@@ -20,6 +20,7 @@ from tests.systems.lakes.scene import KINDS, Scene, short_pauses  # noqa: F401 -
 from tests.systems.mqtt.runs import events, failure, running, wait_in
 from tests.systems.servers.relay import Relay
 from tests.waiting import until
+from tests.warned import warnings_among
 
 pytestmark = [pytest.mark.filterwarnings("ignore:run '.*:RuntimeWarning"), pytest.mark.usefixtures("short_pauses")]
 WRONG = "wrong-secret-5512-never-shown"
@@ -211,9 +212,7 @@ def test_a_resume_takes_other_credentials(s3, s3_relay, tmp_path, monkeypatch, k
             login_by("environment", s3, s3.secret, monkeypatch)
         with steady(scene, login, resume=True, ends_by="suspend") as run:
             wait_in(run, lambda run=run, sent=sent: (position(run) or 0) > sent + 500)
-        assert [
-            each.message for each in run.status().events if each.level == "warning" and "wait" not in each.event
-        ] == []
+        assert [each.message for each in warnings_among(run.status().events) if "wait" not in each.event] == []
         sent = position(run)
     scene.check(sent)
 

@@ -9,10 +9,11 @@ from streamweave_lab import connectors as c
 from streamweave_lab.connectors.messages.message import headers_of, pairs_of
 from tests.systems.mqtt.runs import at, events, got, reading, running, wait_in
 from tests.waiting import until
+from tests.warned import warnings_among
 
 
 def warnings_of(run):
-    return [each.message for each in run.status().events if each.level == "warning"]
+    return [each.message for each in warnings_among(run.status().events)]
 
 
 @pytest.mark.parametrize("version", ["5", "3.1.1"])

@@ -4,6 +4,7 @@ import asyncio
 
 import streamweave_lab as sw
 from tests.waiting import until
+from tests.warned import warnings_among
 
 
 def copy_with_hand_overs(name, source, sink, items):
@@ -26,4 +27,4 @@ def copy_with_hand_overs(name, source, sink, items):
 
     events = asyncio.run(main())
     assert sum(event.event == "run.changed" for event in events) == 3
-    assert [event.message for event in events if event.level != "info"] == []
+    assert [event.message for event in warnings_among(events)] == []

@@ -11,6 +11,7 @@ from streamweave_lab.graph.fields.fields import ENVELOPE_NAMES
 from streamweave_lab.state.store import EncodedState
 from tests.systems.shared.board import Board, FromBoard, ToBoard
 from tests.systems.shared.test_formats import read
+from tests.warned import warnings_among
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*(of the envelope|cannot write the):RuntimeWarning")
 
@@ -24,7 +25,7 @@ def run_with(step, time=lambda message: 0, **options):
 
 
 def warnings_of(run):
-    return [each.message for each in run.status().events if each.level == "warning"]
+    return [each.message for each in warnings_among(run.status().events)]
 
 
 def test_the_names_that_may_hide_a_field_are_those_of_a_message():
