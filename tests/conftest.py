@@ -52,6 +52,12 @@ if ARE_ALWAYS_THE_SAME and (providers := sys.modules.get("hypothesis.internal.co
     providers.is_local_module_file = lambda _: False
 
 
+@pytest.fixture
+def anyio_backend() -> str:
+    """Runs need asyncio. Without this, tests with the mark `anyio` may be repeated on trio."""
+    return "asyncio"
+
+
 @pytest.fixture(autouse=True)
 def _search_path_as_before() -> Iterator[None]:
     """Commands add the folder of a graph to `sys.path`. Its modules must not be found by the next test."""

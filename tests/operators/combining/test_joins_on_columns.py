@@ -394,7 +394,11 @@ def test_a_join_goes_back_to_rows_for_a_trickle_and_to_columns_for_a_flood(drive
     ids=repr,
 )
 def test_the_column_of_python_rows_has_their_values(values):
-    assert written(listed([{"v": each} for each in values]).array("v").to_pylist()) == written(values)
+    def described(value):  # not its repr, because an older pyarrow takes its zones from pytz
+        return type(value), str(value), str(getattr(value, "tzinfo", None))
+
+    found = listed([{"v": each} for each in values]).array("v").to_pylist()
+    assert [*map(described, found)] == [*map(described, values)]
 
 
 @pytest.mark.parametrize(
