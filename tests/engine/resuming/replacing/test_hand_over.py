@@ -25,7 +25,6 @@ from streamweave_lab.testing.random_nodes import NumberedConfig
 from streamweave_lab.testing.strategies import sketches
 from tests.engine.test_endings import hang
 from tests.examples import examples
-from tests.warned import warnings_among
 
 
 @pytest.fixture(autouse=True)
@@ -275,7 +274,7 @@ def test_files_and_tables_have_each_row_once_and_nothing_warns(tmp_path, file, m
             rows = sw.Replay("rows", [{"n": n} for n in range(30)], every=1)
             run = sw.Graph("g", rows >> SINKS[file](tmp_path / file, mode=mode)).start(resume=True)
             await asyncio.sleep(5.5)
-            assert [each.message for each in warnings_among(run.events)] == []
+            assert [each.message for each in run.events if each.level != "info"] == []
         await run.done()
 
     run_virtual(main())
