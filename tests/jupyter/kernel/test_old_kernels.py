@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from pathlib import Path
@@ -12,6 +10,7 @@ from typing import Any
 import pytest
 
 from tests.jupyter.conftest import Kernel
+from tests.jupyter.old_versions import use_old_kernel
 
 OLD = ["6.17.1", "6.29.5", "6.31.0", "7.0.1", "7.1.0", "7.2.0", "7.3.0"]
 START = """
@@ -41,9 +40,7 @@ def kernel(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.M
     """A kernel of the version that is asked for. For None, the installed one is treated as an old one."""
     if (version := request.param) is not None:
         wanted = [f"ipykernel=={version}", "nest-asyncio", "nest-asyncio2"]
-        install = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--target", str(tmp_path / "old")]
-        subprocess.run([*install, *wanted], check=True)
-        monkeypatch.setenv("PYTHONPATH", str(tmp_path / "old"))
+        use_old_kernel(wanted, tmp_path / "old", monkeypatch)
     with closing(Kernel(tmp_path)) as driven:
         if version is None:
             driven.cell("from streamweave_lab.jupyter import old_kernels\nold_kernels._DELIVERS_DURING_AWAIT = (99, 0)")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import warnings
 from contextlib import closing
 from pathlib import Path
@@ -12,6 +10,7 @@ import pytest
 
 from streamweave_lab.helpers import extras
 from tests.jupyter.conftest import Kernel
+from tests.jupyter.old_versions import use_old_kernel
 
 RUNS = """
 rows = sw.Replay("rows", [1, 2])
@@ -64,11 +63,7 @@ def check_as_a_user(kernel: Kernel) -> str:
 def test_ipython_7_lacks_only_completion(version: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     if version is not None:  # the versions of Colab
         wanted = [f"ipython=={version}", "ipykernel==6.17.1", "backcall", "decorator", "nest-asyncio", "pickleshare"]
-        install = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--target", str(tmp_path / "old")]
-        subprocess.run([*install, *wanted], check=True)
-        times = tmp_path / "old/ipykernel/jsonutil.py"  # it warms strptime up with a format that Python 3.15 refuses
-        times.write_text(times.read_text("utf-8").replace('strptime("1", "%d")', 'strptime("2000", "%Y")'), "utf-8")
-        monkeypatch.setenv("PYTHONPATH", str(tmp_path / "old"))
+        use_old_kernel(wanted, tmp_path / "old", monkeypatch)
     with closing(Kernel(tmp_path)) as kernel:
         assert kernel.cell(LIKE_IPYTHON_7 if version is None else "pass").status == "ok"
         assert check_as_a_user(kernel) == ""
