@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
 from functools import partial
+from inspect import unwrap
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
 from types import FrameType, FunctionType
@@ -85,6 +86,8 @@ class _CodeLine(NamedTuple):
     file: str
     number: int
     visit: int
+    goes_back: bool
+    """Whether a later line ran before it, as at the end of a `with` block. A crash there would skip its `__exit__`."""
 
 
 class _DestinationHolder(DestinationSink):
@@ -144,21 +147,22 @@ class _Process(Drive):
     def tracing(self, at_line: Callable[[_CodeLine], None]) -> Iterator[None]:
         """Call `at_line` before each line in the files that define the destination."""
         classes = type(self.node._driver._destination).__mro__  # the sink's driver holds the destination in use
-        members = (member for cls in classes for member in vars(cls).values())
-        files = {member.__code__.co_filename for member in members if isinstance(member, FunctionType)}
+        # Without `unwrap`, a decorator such as `contextmanager` would make its library a file of the destination.
+        methods = (unwrap(each) for cls in classes for each in vars(cls).values() if isinstance(each, FunctionType))
+        files = {method.__code__.co_filename for method in methods if isinstance(method, FunctionType)}
         visits: Counter[tuple[str, int]] = Counter()
         last_line_by_frame: dict[int, int] = {}
 
         def trace(frame: FrameType, event: str, _: object) -> Any:
             if event == "call":
-                last_line_by_frame.pop(id(frame), None)  # a new frame may have the id of an old one
+                last_line_by_frame[id(frame)] = frame.f_lineno  # where a function begins, or a generator goes on
             elif event == "line":
-                repeats_line = last_line_by_frame.get(id(frame)) == frame.f_lineno
-                if not (_LOOPS_LOSE_HANDLERS and repeats_line):
+                last_line = last_line_by_frame[id(frame)]
+                if not (_LOOPS_LOSE_HANDLERS and frame.f_lineno == last_line):
                     last_line_by_frame[id(frame)] = frame.f_lineno
                     place = (frame.f_code.co_filename, frame.f_lineno)
                     visits[place] += 1
-                    at_line(_CodeLine(*place, visits[place]))
+                    at_line(_CodeLine(*place, visits[place], goes_back=frame.f_lineno < last_line))
             return trace if frame.f_code.co_filename in files else None
 
         before = sys.gettrace()
@@ -240,8 +244,7 @@ class _DestinationCheck:
 
     def run_all(self) -> None:
         """Run the trial without faults, with all items in one commit, and then compare each scenario with it."""
-        self._expected = self._outcome(_DestinationTrial.commit_until, [self._items, [], None])
-        rows, refused = self._expected
+        rows, refused = self._expected = self._outcome(_DestinationTrial.commit_until, [self._items, [], None])
         if not 0 < rows.total() <= len(self._items) - refused:
             raise AssertionError(
                 f"read() returns {how_many(rows.total(), 'row')} after one write of {len(self._items)} items, of which "
@@ -254,11 +257,11 @@ class _DestinationCheck:
         sampled_commits = (0, 2, len(self._commits) - 1)  # the first, one in the middle with items, and the last
         lines = [(number, line) for number in sampled_commits for line in self._lines_of(number)]
         # Crashes come first, because what two threads find depends on their timing.
-        for when, scenario in (
-            ("after a crash at", _crash_at),
-            ("when a stale writer has hung at", _hang_as_stale_writer),
+        for when, scenario, places in (
+            ("after a crash at", _crash_at, [(number, line) for number, line in lines if not line.goes_back]),
+            ("when a stale writer has hung at", _hang_as_stale_writer, lines),
         ):
-            for number, line in lines:
+            for number, line in places:
                 where = f"line {line.number} of {Path(line.file).name} in the write of commit {number + 1}"
                 self._try(f"{when} {where}", partial(scenario, number, line))
         self._try_second_run()

@@ -2,6 +2,8 @@
 
 import json
 import sys
+from contextlib import contextmanager
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -133,6 +135,29 @@ def in_memory(folder):
 
 def test_rows_under_their_numbers_need_no_count():
     check_destination(Memory, numbered(6), in_memory)
+
+
+@pytest.mark.parametrize("in_generator", [False, True], ids=["in write", "in a context manager"])
+def test_a_crash_leaves_every_with_block_that_it_has_entered(in_generator):
+    entered, kept = [], []
+
+    def guard():
+        entered.append(MagicMock())
+        return entered[-1]
+
+    class Guarded(Memory):
+        def write(self, pending):
+            kept.append(self.guarded() if in_generator else guard())  # a generator that is freed would clean up
+            with kept[-1]:
+                super().write(pending)
+
+        @contextmanager
+        def guarded(self):
+            with guard():
+                yield
+
+    check_destination(Guarded, numbered(6), in_memory)
+    assert {each.__exit__.call_count - each.__enter__.call_count for each in entered} == {0}
 
 
 @pytest.mark.parametrize(
