@@ -195,7 +195,7 @@ def test_the_loop_does_not_wait_for_the_disk_after_the_last_line(tmp_path, monke
     assert threading.current_thread() not in threads
 
 
-@pytest.mark.skipif(not hasattr(pa, "decimal32"), reason="older releases of pyarrow lack this type")
+@pytest.mark.skipif(pa.cpp_version_info.major < 22, reason="older releases cannot write decimal32 to Parquet")
 def test_a_long_file_may_have_values_that_arrow_cannot_compare(tmp_path):
     rows = [{"a": Decimal(n)} for n in range(2000)]
     Drive(ParquetFile("out", tmp_path / "out", pa.schema({"a": pa.decimal32(8, 2)}))).batch(rows).finish()

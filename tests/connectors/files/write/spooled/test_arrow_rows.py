@@ -219,7 +219,7 @@ def test_the_values_in_a_list_have_a_dictionary_too(monkeypatch):
     assert pq.read_metadata(file).row_group(0).column(0).has_dictionary_page
 
 
-@pytest.mark.skipif(not hasattr(pa, "decimal32"), reason="older releases of pyarrow lack this type")
+@pytest.mark.skipif(pa.cpp_version_info.major < 22, reason="older releases cannot write decimal32 to Parquet")
 def test_values_that_arrow_cannot_compare_have_a_dictionary(monkeypatch):
     monkeypatch.setattr(arrow_format, "_BATCH_ROWS", 2)
     row_format = parquet({"a": pa.decimal32(8, 2)})
