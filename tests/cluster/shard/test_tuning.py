@@ -17,8 +17,10 @@ from streamweave_lab.cluster.cluster_run import ClusterRun
 from streamweave_lab.cluster.coordinator import config_target, repairs
 from streamweave_lab.cluster.messages import Job, ShardOrders
 from streamweave_lab.cluster.plan.spread import plan_spread
+from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.shard.hosted_shard import HostedShard
 from streamweave_lab.engine.reconfigure.changes import Changes
+from streamweave_lab.errors import StateError
 from streamweave_lab.ops.config.journal import Journal
 from tests.cluster.shard.test_at_rest import Worker
 from tests.slips.operating import WorkerInThisProcess
@@ -244,7 +246,11 @@ def test_tuning_from_a_file_holds_from_the_start_and_a_resume_without_it_says_wh
 
 def test_the_history_has_the_kept_tuning_if_that_is_found_while_the_journal_is_written(store, tmp_path, monkeypatch):
     is_writing, has_come, has_begun = Event(), Event(), Event()
-    write, begin_with = Journal.write, Changes.begin_with
+    write, begin_with, carried = Journal.write, Changes.begin_with, Beginning.carried
+
+    def find_the_store_busy_at_first(*_):  # so not `start` finds the tuning, but the coordinator's thread
+        monkeypatch.setattr(Beginning, "carried", carried)
+        raise StateError("the store is busy")
 
     def write_slowly(journal, version):
         if not is_writing.is_set():
@@ -261,7 +267,9 @@ def test_the_history_has_the_kept_tuning_if_that_is_found_while_the_journal_is_w
 
     async def main() -> None:
         run = await started(store)
-        await run.tune("tax", concurrency=16)  # the next run finds this only when it has ended this one
+        await run.tune("tax", concurrency=16)
+        await run.suspend()
+        monkeypatch.setattr(Beginning, "carried", find_the_store_busy_at_first)
         monkeypatch.setattr(Journal, "write", write_slowly)
         monkeypatch.setattr(Changes, "begin_with", begin_meanwhile)
         run = graph().start(store=store, resume=True, workers=1, shards=SHARDS)
