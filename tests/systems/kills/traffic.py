@@ -106,10 +106,17 @@ class KafkaTraffic(Traffic):
         self.server = undo.enter_context(KafkaBroker())
         for topic in (IN, OUT):
             self.server.create_topic(topic, PARTITIONS)
-        self._producer = Producer(self.server.settings(enable_idempotence=True))
+        self._begin_producing()
         self._offsets = dict.fromkeys(range(PARTITIONS), OFFSET_BEGINNING)
         self._watch()
         undo.callback(lambda: self._consumer.close())
+
+    # A client can forget all brokers for good when the last one stops: confluentinc/librdkafka#5301.
+    # So one that is silent for 20 s is replaced.
+
+    def _begin_producing(self) -> None:
+        self._producer = Producer(self.server.settings(enable_idempotence=True))
+        self._acknowledged_at = monotonic()
 
     def _watch(self) -> None:
         self._consumer = Consumer(self.server.settings(group_id="watch", enable_auto_commit=False))
@@ -120,7 +127,12 @@ class KafkaTraffic(Traffic):
         def delivered(error: object, _: object) -> None:
             if error is None:
                 self.acknowledged.add(n)
+                self._acknowledged_at = monotonic()
 
+        if monotonic() > self._acknowledged_at + 20:
+            self._producer.purge()
+            self._producer.poll(0)
+            self._begin_producing()
         self._producer.produce(IN, json.dumps(message(n)), partition=n % KEYS % PARTITIONS, on_delivery=delivered)
         self._producer.poll(0)
 
@@ -128,7 +140,7 @@ class KafkaTraffic(Traffic):
         if found := [each for each in self._consumer.consume(10_000, 0.05) if not each.error()]:
             self._offsets |= {each.partition(): each.offset() + 1 for each in found}
             self._heard_at = monotonic()
-        elif monotonic() > self._heard_at + 20:  # a consumer may stay silent after its broker's restart
+        elif monotonic() > self._heard_at + 20:
             self._consumer.close()
             self._watch()
         return [json.loads(each.value()) for each in found]
