@@ -5,12 +5,14 @@ import threading
 from contextlib import closing
 
 import pytest
+from confluent_kafka import Producer
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, ResourcePatternType, ResourceType
+from ephemeral_port_reserve import reserve
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connector_base.driver import common as driver
-from streamweave_lab.connectors.kafka.writing import known_topic
+from streamweave_lab.connectors.kafka.writing import known_topic, producer
 from streamweave_lab.connectors.kafka.writing.rows import TopicLimits
 from streamweave_lab.errors import GraphError, RunFailedError, ServerError
 from tests.ledger import numbered
@@ -278,6 +280,48 @@ def waits(run):
 async def more_in(kafka, topic):
     before = len(await asyncio.to_thread(kafka.read, topic))
     await until(lambda: asyncio.to_thread(kafka.read, topic), lambda rows: len(rows) != before)
+
+
+def test_a_producer_that_has_lost_the_brokers_is_replaced(kafka, monkeypatch):
+    def without_brokers(settings):
+        monkeypatch.setattr(producer, "Producer", Producer)
+        return Producer({name: value for name, value in settings.items() if name != "bootstrap.servers"})
+
+    monkeypatch.setattr(producer, "Producer", without_brokers)
+    monkeypatch.setattr(producer, "_DOUBT_SECONDS", 0)
+    monkeypatch.setattr(producer, "REQUEST_TIMEOUT_SECONDS", 3)
+    topic = kafka.create_topic()
+
+    async def main():
+        run = graph_of(numbered(5), kafka.address, topic).start()
+        await until(lambda: run.settled)
+        await run.done()
+
+    asyncio.run(main())
+    assert kafka.read(topic) == numbered(5)
+
+
+def test_a_producer_is_kept_while_no_client_reaches_the_broker_and_once_it_does_itself(kafka, monkeypatch):
+    monkeypatch.setattr(producer, "_DOUBT_SECONDS", 0)
+    topic = kafka.create_topic()
+    for address in (f"127.0.0.1:{reserve()}", kafka.address):
+        sink = c.KafkaTopic("out", address, topic)
+        with closing(producer.TopicProducer(sink, TopicLimits())) as waiting:
+            waiting.send([(b"1", None, None)])
+            assert not waiting.has_lost_the_brokers(sink)
+
+
+def test_a_producer_that_has_not_waited_for_long_costs_no_request(kafka, monkeypatch):
+    asked = []
+    monkeypatch.setattr(producer, "fetch_topic", asked.append)
+    sink = c.KafkaTopic("out", kafka.address, kafka.create_topic())
+    with closing(producer.TopicProducer(sink, TopicLimits())) as sending:
+        sending.send([(b"1", None, None)])
+        assert not sending.has_lost_the_brokers(sink)
+        sending.wait(60)
+        monkeypatch.setattr(producer, "_DOUBT_SECONDS", 0)
+        assert not sending.has_lost_the_brokers(sink)
+    assert asked == []
 
 
 def test_a_broker_that_is_away_makes_the_run_wait_and_nothing_is_lost_or_doubled(store):

@@ -9,6 +9,7 @@ until the bad ones are alone. Only those are reported as refused.
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING
 
 from streamweave_lab.connector_base.destination import Pending, Written
@@ -29,7 +30,8 @@ class AtLeastOnce(KnownTopic):
     """The destination without transactions. Its base class turns items into rows, within the topic's `_limits`.
 
     During an outage it keeps its producer, and the repeated write goes on waiting for the same messages. The producer
-    is idempotent, so an outage doubles nothing.
+    is idempotent, so an outage doubles nothing. Only one that has lost the brokers is replaced, and its rows are sent
+    again.
     """
 
     def __init__(self, sink: KafkaTopic) -> None:
@@ -66,15 +68,17 @@ class AtLeastOnce(KnownTopic):
 
     def _send(self, pending: Pending, part: Sequence[int]) -> list[Refusal]:
         """Send the rows of a part, unless the producer has them from before an outage, and wait for the answers."""
-        if self._producer is not None and self._producer.server != self._sink.server:  # the sink has a new password
+        if self._producer is not None and (
+            self._producer.server != self._sink.server  # the sink has a new password
+            or self._producer.has_lost_the_brokers(self._sink)
+        ):
             self.close()
         if self._producer is None:
             self._producer = TopicProducer(self._sink, self._limits)
         try:
-            if not self._producer.is_sending:
+            if self._producer.sending_since == inf:
                 is_whole = len(part) == len(pending.rows)
-                rows = pending.rows if is_whole else [pending.rows[number - pending.first] for number in part]
-                self._producer.send(rows)
+                self._producer.send(pending.rows if is_whole else [pending.rows[n - pending.first] for n in part])
             return self._producer.wait(_STALL_SECONDS)
         except StalledError:  # keep the producer, which goes on trying
             raise
@@ -102,6 +106,5 @@ class AtLeastOnce(KnownTopic):
                 if key is not None:
                     resent_keys.add(key)
         middle = len(to_resend) // 2
-        for half in (to_resend[middle:], to_resend[:middle]):  # the first half goes on top, and so is sent first
-            if half:
-                self._parts.append(half)
+        # The first half goes on top, and so is sent first.
+        self._parts += [half for half in (to_resend[middle:], to_resend[:middle]) if half]

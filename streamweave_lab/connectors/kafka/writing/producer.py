@@ -23,6 +23,7 @@ from streamweave_lab.connectors.kafka.clients import REQUEST_TIMEOUT_SECONDS, Cl
 from streamweave_lab.connectors.kafka.writing.rows import Row, TopicLimits
 from streamweave_lab.errors import AwayError, ServerError
 from streamweave_lab.helpers.clock import SYSTEM_CLOCK
+from streamweave_lab.helpers.threads import outcome_of
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic
@@ -44,6 +45,8 @@ _FOLLOW_UP_ERRORS = {"_PURGE_QUEUE", "_PURGE_INFLIGHT", "_STATE", "_FATAL"}
 """These only follow from another error."""
 _NO_LOG = Logger("librdkafka", CRITICAL + 1)
 """librdkafka would print "FATAL" for errors after which a new producer goes on."""
+_DOUBT_SECONDS = 30.0
+"""After waiting this long for the same rows, a producer is compared with a new client."""
 
 
 class _Failure(NamedTuple):
@@ -70,13 +73,12 @@ class Refusal(NamedTuple):
 def fetch_topic(sink: KafkaTopic) -> tuple[str, TopicLimits]:
     """Ask for the id and the limits of the sink's topic. Raises: AwayError; ServerError, also if it is missing."""
     clients = Clients(sink.server)
-    topic = sink.topic
     limits = TopicLimits()
     with clients.make(AdminClient) as admin:
-        futures = admin.describe_topics(TopicCollection([topic]), request_timeout=REQUEST_TIMEOUT_SECONDS)
-        topic_id = str(clients.wait_for(admin, futures[topic], topic).topic_id)
+        futures = admin.describe_topics(TopicCollection([sink.topic]), request_timeout=REQUEST_TIMEOUT_SECONDS)
+        topic_id = str(clients.wait_for(admin, futures[sink.topic], sink.topic).topic_id)
         with suppress(ServerError, KeyError):  # without the right to read the settings, use the defaults
-            resource = ConfigResource(ResourceType.TOPIC, topic)
+            resource = ConfigResource(ResourceType.TOPIC, sink.topic)
             future = admin.describe_configs([resource], request_timeout=REQUEST_TIMEOUT_SECONDS)[resource]
             settings = clients.wait_for(admin, future)
             limits = TopicLimits(
@@ -98,8 +100,8 @@ class TopicProducer:
         self._rows: list[Row] = []
         self._next_index = 0
         """The rows from this one on are not in the client's queue yet."""
-        self.is_sending = False
-        """Whether `wait` has not returned since `send`."""
+        self.sending_since = inf
+        """The time of the last `send`; inf once `wait` has returned."""
         self._failures: list[_Failure] = []
         failures = self._failures  # the callback must not refer to self, or a cycle would keep the client alive
 
@@ -122,7 +124,7 @@ class TopicProducer:
         """Take the rows that `wait` is to deliver. A row that is None is skipped."""
         self._rows = list(filter(None, rows))
         self._next_index = 0
-        self.is_sending = True
+        self.sending_since = SYSTEM_CLOCK.now()
 
     def wait(self, timeout_seconds: float) -> list[Refusal]:
         """Wait until each row is delivered or refused, and return the refusals.
@@ -148,8 +150,20 @@ class TopicProducer:
             elif SYSTEM_CLOCK.now() >= deadline:
                 raise StalledError(str(self._clients.away_error()))
         self._rows = []
-        self.is_sending = False
+        self.sending_since = inf
         return self._collect_refusals()
+
+    def has_lost_the_brokers(self, sink: KafkaTopic) -> bool:
+        """Return whether this producer has waited for long and reaches no broker, although a new client does.
+
+        librdkafka can forget all brokers for good, if one that stops names none: confluentinc/librdkafka#5301.
+        """
+        # The new client asks first. Else a broker that returns between the two requests would look like that fault.
+        return (
+            SYSTEM_CLOCK.now() > self.sending_since + _DOUBT_SECONDS
+            and not outcome_of(lambda: fetch_topic(sink)).exception()
+            and bool(outcome_of(lambda: self._producer.list_topics(self._topic, REQUEST_TIMEOUT_SECONDS)).exception())
+        )
 
     def close(self) -> None:
         """Give up what is not delivered. The client ends with this object: its own `close` would wait for a broker."""
