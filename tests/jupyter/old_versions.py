@@ -1,4 +1,4 @@
-"""Old versions of ipykernel and IPython, for the kernels that a test starts."""
+"""Let a test start its kernels with an old ipykernel or IPython."""
 
 import subprocess
 import sys

@@ -248,7 +248,7 @@ def test_the_history_has_the_kept_tuning_if_that_is_found_while_the_journal_is_w
     is_writing, has_come, has_begun = Event(), Event(), Event()
     write, begin_with, carried = Journal.write, Changes.begin_with, Beginning.carried
 
-    def find_the_store_busy_at_first(*_):  # so not `start` finds the tuning, but the coordinator's thread
+    def find_the_store_busy_at_first(*_):  # then only the coordinator's thread finds the tuning
         monkeypatch.setattr(Beginning, "carried", carried)
         raise StateError("the store is busy")
 
