@@ -101,7 +101,13 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     "test_a_window_takes_the_merged_columns": (MergeOrder("merge"),),
     "test_far_fewer_batches_give_the_same_results_and_late_items": (MergeOrder("node"),),
     "test_each_source_is_raised_by_what_its_own_items_need": (MergeOrder("tens"), MergeOrder("same")),
+    "test_columns_give_the_results_order_late_items_and_counts_of_rows": (MergeOrder("j"),),
+    "test_a_folder_of_short_files_has_the_same_late_items_as_on_rows": (MergeOrder("j"),),
     "test_by_arrival_one_warning_says_that_items_came_before_their_row": (Warned("named", "data.row_after_item"),),
+    # It also decides from which row on a flat join has a field that only one item brings.
+    "test_an_odd_item_beside_a_table_is_handled_as_on_rows[another field-interval]": (MergeOrder("j"),),
+    "test_an_odd_item_beside_a_table_is_handled_as_on_rows[another field-window]": (MergeOrder("j"),),
+    "test_an_odd_item_beside_a_table_is_handled_as_on_rows[another field-enrich]": (MergeOrder("j"),),
     # Items of several shards meet before a node that goes by their order.
     "test_latest_warns_if_many_rows_share_its_key": (Warned("plan", "sink.key_shared"),),
     "test_a_graph_on_shards_reads_what_it_reads_on_one_loop": (Warned("total"),),
@@ -156,6 +162,8 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
 
 NOT_REPEATED = {
     "test_a_random_view_equals_sql": "timing decides its interim results; another test judges it on shards, by SQL",
+    "test_a_full_hold_refuses_the_same_items": "each shard has its own hold, and so refuses fewer items or none",
+    "test_an_outer_join_equals_duckdb_and_stays_on_columns": "a shard that has seen no value sums to 0.0, and not 0",
     "test_in_a_graph_the_event_time_is_the_time_of_the_reading": "no two runs read the same load of the machine",
     "test_the_example_of_a_sink_writes_lines": "its own sink appends to a file, of which the comparison cannot know",
     "test_a_throttled_batch_waits_as_aws_asks_and_is_not_halved": "its mock server counts the calls of all runs",

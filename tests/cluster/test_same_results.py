@@ -19,6 +19,7 @@ import streamweave_lab as sw
 from streamweave_lab import operators
 from streamweave_lab.connectors import JSONLinesFile
 from tests.manual.blocks import ROOT, blocks_of
+from tests.manual.cells import outputs_of
 from tests.on_shards import SHARDS, Comparison, results
 from tests.shard_exemptions import EXEMPTIONS, NOT_REPEATED, Clock, Exemption, MergeOrder, Outcome, Refused, Warned
 
@@ -32,10 +33,9 @@ def names(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> dict[str, Any]:
 
 @pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("page", ["operators", "time", "own-nodes", "errors", "windows", "joins"])
-def test_the_graphs_of_a_page_give_the_same(page: str, names: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_graphs_of_a_page_give_the_same(page: str, monkeypatch: pytest.MonkeyPatch) -> None:
     comparison = Comparison(monkeypatch)
-    for example in blocks_of(f"docs/explore/{page}.md"):
-        exec(example.code, names)
+    outputs_of(blocks_of(f"docs/explore/{page}.md"))
     assert comparison.compared
     assert comparison.differences == []
 

@@ -35,7 +35,8 @@ def sleeping(n):
 
 def outside_python(n):
     if hangs(n):
-        sqlite3.connect("").execute("with t as (select 1 union all select 1 from t) select count(*) from t")
+        (holder := sqlite3.connect("locked")).execute("begin exclusive")  # a busy loop could be starved instead
+        sqlite3.connect("locked", timeout=3600).execute("begin exclusive")
 
 def holding_the_gil(n):
     while hangs(n):
@@ -102,9 +103,9 @@ def test_the_timeout_holds_while_the_loop_is_blocked_and_nothing_is_lost(
 @pytest.mark.parametrize(
     ("function", "code", "words"),
     [
-        ("outside_python", 3, "node call blocks the event loop at flow.py, line 20, in outside_python"),
+        ("outside_python", 3, "node call blocks the event loop at flow.py, line 21, in outside_python"),
         ("blocking", 3, "node call blocks the event loop at flow.py, line 13, in sleeping"),
-        ("swallowing", 3, "does not wait for a call of node call at flow.py, line 32, in swallowing"),
+        ("swallowing", 3, "does not wait for a call of node call at flow.py, line 33, in swallowing"),
         ("in_a_thread", 3, "does not wait for the thread asyncio_0 at flow.py, line"),
         ("holding_the_gil", 1, "in holding_the_gil"),
     ],

@@ -167,7 +167,8 @@ def test_a_process_that_was_forked_off_has_no_runs_to_lose(tmp_path: Path) -> No
         pytest.skip("no fork here")
     script = ended(
         tmp_path,
-        "import os, sys\n"
+        "import os, sys, warnings\n"
+        'warnings.filterwarnings("ignore", ".*use of fork", DeprecationWarning)\n'
         'run = graph().start(host="thread")\n'
         "child = os.fork()\n"
         "if child == 0:\n"

@@ -62,6 +62,10 @@ def another_writer(scene):
     """Append rows with negative ids, and compact, in a thread. Give the list of the rows that were committed."""
     rows, has_ended = [], Event()
 
+    def wait_for(pattern, times):
+        has_seen = sees(scene.line, pattern, times)
+        wait_until(lambda: has_ended.is_set() or has_seen(), seconds=600)
+
     def write():
         wait_until(lambda: has_ended.is_set() or scene.has_rows(), every=0.5, seconds=600)
         while not has_ended.is_set():
@@ -71,8 +75,9 @@ def another_writer(scene):
                 rows.append(row)
                 if len(rows) % 4 == 1:
                     scene.output.compact(scene.folder)
-            has_uploaded = sees(scene.line, DATA, 2)  # so that the next commits of both come at the same time
-            wait_until(lambda seen=has_uploaded: has_ended.is_set() or seen(), seconds=600)
+            if len(rows) % 4 == 0:
+                wait_for(CHUNK, 1)  # else it could come first at each attempt of a slow merge, for ever
+            wait_for(DATA, 2)  # so that the next commits of both come at the same time
 
     with ThreadPoolExecutor(1) as pool:
         writing = None if scene.kind == "parquet" else pool.submit(write)
