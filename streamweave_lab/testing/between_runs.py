@@ -181,6 +181,7 @@ class _Trial:
         run = await self._start(self._half)
         if self._store is not None:
             await run.suspend()
+            await run.done()  # raises if the run has failed in its last commit
 
     def _alone(self, items: list[Any]) -> list[Any]:
         """Return the rows that the sink makes of these items without trouble."""

@@ -193,15 +193,16 @@ class IcebergTarget(LakeTarget[_Entry]):
         """Create the table with its partitions in one step, unless another writer has just done that."""
 
         def attempt() -> None:
-            catalog = self.sink._catalog.connected()
+            catalog, namespace = self.sink._catalog.connected(), self.sink.table.rpartition(".")[0]
+            with suppress(Exception):  # another writer may create it at the same moment
+                catalog.create_namespace_if_not_exists(namespace)
             try:
-                catalog.create_namespace_if_not_exists(self.sink.table.rpartition(".")[0])
                 with catalog.create_table_transaction(self.sink.table, columns) as new, new.update_spec() as spec:
                     for name in self.sink.partition_by:
                         spec.add_identity(name)
             except Exception:  # each catalog has its own error for a name that was taken in between
                 if not catalog.table_exists(self.sink.table):
-                    catalog.create_namespace_if_not_exists(self.sink.table.rpartition(".")[0])
+                    catalog.create_namespace_if_not_exists(namespace)  # if this fails again, it names the cause
                     raise
 
         self._call(attempt)

@@ -5,6 +5,7 @@ import random
 from pathlib import Path
 
 import pytest
+from pyiceberg.exceptions import ForbiddenError, NoSuchNamespaceError
 
 import streamweave_lab as sw
 from streamweave_lab import connectors as c
@@ -16,7 +17,7 @@ from streamweave_lab.errors import AwayError, RunFailedError, StateError
 from streamweave_lab.helpers.clock import VirtualClock
 from streamweave_lab.testing.between_runs import _Numbers
 from streamweave_lab.testing.loop import run_virtual
-from tests.connectors.lakes.outputs import DeltaOutput
+from tests.connectors.lakes.outputs import DeltaOutput, IcebergOutput
 from tests.connectors.lakes.runs import by_id, paced, said, sales, write
 from tests.slips.operating import WorkerInThisProcess
 from tests.waiting import until
@@ -214,6 +215,30 @@ def test_another_writer_and_a_compaction_may_come_before_each_commit(lake, tmp_p
     break_commits(monkeypatch, lake, interfere)
     paced(lake.make(tmp_path, mode="append", max_seconds=4.5), ROWS).run_to_end()
     assert by_id(lake.read(tmp_path)) == ROWS + others
+
+
+def test_another_shard_may_create_the_iceberg_namespace_at_the_same_moment(tmp_path, monkeypatch):
+    catalog = (lake := IcebergOutput()).catalog(tmp_path)
+    catalog.create_namespace("shop")
+    exists, outdated = type(catalog).namespace_exists, iter([False])
+    monkeypatch.setattr(type(catalog), "namespace_exists", lambda *arguments: next(outdated, exists(*arguments)))
+    write(lake.make(tmp_path), ROWS)
+    assert by_id(lake.read(tmp_path)) == ROWS
+    assert [*outdated] == []
+
+
+def test_an_iceberg_namespace_that_cannot_be_created_fails_the_run_with_its_own_error(tmp_path, monkeypatch):
+    def refuse(*_):
+        raise ForbiddenError("only admins create namespaces")
+
+    def miss(*_):
+        raise NoSuchNamespaceError("shop")
+
+    kind = type((lake := IcebergOutput()).catalog(tmp_path))
+    monkeypatch.setattr(kind, "create_namespace", refuse)
+    monkeypatch.setattr(kind, "create_table_transaction", miss)
+    with pytest.raises(RunFailedError, match="only admins"):
+        write(lake.make(tmp_path), ROWS)
 
 
 def test_a_table_that_is_dropped_during_the_run_fails_it(lake, tmp_path):
