@@ -1,6 +1,5 @@
 """All stores pass the checks of `streamweave_lab.testing.store_checks`."""
 
-import gc
 import os
 import signal
 import subprocess
@@ -9,8 +8,10 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
+from threading import RLock
 
 import pytest
+from fsspec.implementations.memory import MemoryFileSystem
 
 from streamweave_lab import FolderStore, SqliteStore
 from streamweave_lab.errors import StateError
@@ -38,6 +39,22 @@ def remote(place: Path, keep: int = 10) -> Store:
     return FolderStore(f"memory://{place}", keep)
 
 
+@pytest.fixture(autouse=True)
+def _locked_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    """fsspec's memory filesystem stands in for a server, but fails if a thread adds a file while another lists them."""
+    lock = RLock()
+
+    def locked(method):
+        def call(*arguments, **options):
+            with lock:
+                return method(*arguments, **options)
+
+        return call
+
+    for name in ("_open", "_rm", "cp_file", "find", "info", "ls"):
+        monkeypatch.setattr(MemoryFileSystem, name, locked(getattr(MemoryFileSystem, name)))
+
+
 LOCAL = pytest.mark.parametrize("make", [sqlite, folder])
 ALL = pytest.mark.parametrize("make", [sqlite, folder, shard, remote])
 
@@ -49,12 +66,7 @@ def test_local_stores_pass_all_checks_and_find_every_damage(make: Make, tmp_path
 
 @pytest.mark.parametrize("make", [shard, remote])
 def test_shards_and_remote_folders_pass_all_checks(make: Make, tmp_path: Path) -> None:
-    # fsspec's memory filesystem has no lock. A collection while it copies its dictionary lets another writer in.
-    gc.disable()
-    try:
-        check_store(lambda: make(tmp_path, 10))
-    finally:
-        gc.enable()
+    check_store(lambda: make(tmp_path, 10))
 
 
 @ALL
