@@ -99,6 +99,7 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     "test_enrich_frees_the_rows_that_no_item_can_get[by arrival]": (MergeOrder("node"),),
     "test_a_row_whose_key_cannot_be_read_counts_as_deleted": (MergeOrder("placed"),),
     "test_csv_files_with_numbers_as_keys_are_joined_without_a_warning": (MergeOrder("placed"),),
+    "test_enrich_by_arrival_forgets_a_deleted_row": (MergeOrder("priced"),),
     "test_a_window_takes_the_merged_columns": (MergeOrder("merge"),),
     "test_far_fewer_batches_give_the_same_results_and_late_items": (MergeOrder("node"),),
     "test_each_source_is_raised_by_what_its_own_items_need": (MergeOrder("tens"), MergeOrder("same")),
