@@ -62,4 +62,5 @@ def graph() -> Graph:
     """Return the graph of `orders`, with the node "invoice" in which the faults happen."""
     rows = orders.numbered_rows(orders.Orders("orders"))  # the chain orders >> count >> rows
     count: Any = Graph("shop", rows).nodes["count"]  # this graph only serves to find the node to branch off from
-    return Graph("shop", rows, count >> ForEach("invoice", _invoice))
+    # Without the timeout, a jammed call would hang after 30 s, and the run would take a waiting reload back.
+    return Graph("shop", rows, count >> ForEach("invoice", _invoice, timeout="1d"))

@@ -122,6 +122,8 @@ def test_each_fault_is_repaired_by_its_runbook_and_no_other_proposes_a_command(f
                 assert await proposed(other, **address_of(drill), wanted_workers=0) == [], capsys.readouterr().out
             if fault == "commands_cannot_reach_the_run":  # the other runbooks have used up the server's wrong tokens
                 await asyncio.sleep(Limits().wrong_burst / Limits().wrong_tokens)
+            if fault == "shards_have_different_configurations":  # the fault must wait for a slow reader
+                await drill.incident.until("the run is not ready", lambda status: not status.ready)
             await follow(own, drill, **parameters)
             said = capsys.readouterr().out
             assert ("\n$ " in said, "It is over: " in said) == (True, True), said
