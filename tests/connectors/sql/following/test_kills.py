@@ -120,6 +120,7 @@ def test_they_do_so_on_workers(shop, tmp_path):
 
 
 @pytest.mark.long
+@pytest.mark.alone  # with half a core, the job falls further behind the changes at each kill
 def test_they_do_so_for_a_million_rows_after_ten_kills_and_a_restart_of_the_server(shop, tmp_path):
     rows = int(os.environ.get("STREAMWEAVE_TEST_ROWS", "1000000"))
     check_kills(shop, tmp_path, rows=rows, in_copy=3, in_log=7, restarts=1)
