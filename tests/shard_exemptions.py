@@ -136,6 +136,7 @@ EXEMPTIONS: dict[str, tuple[Exemption, ...]] = {
     # Shards keep the state of a node in their store, which refuses objects of ordinary and of local classes.
     "test_a_class_still_gets_the_text": (Refused("all"),),
     "test_a_port_may_carry_a_class_that_is_defined_later": (Refused("all"),),
+    "test_a_field_that_raises_when_it_is_read_for_an_example_does_not_fail_the_run": (Refused("out"),),
     "test_types_are_a_reason_for_rows": (Refused("out"),),
     "test_a_node_that_somebody_still_has_keeps_its_items": (Refused("end"),),
     "test_such_items_pass_a_graph_in_which_nothing_fails": (Refused("end"),),
