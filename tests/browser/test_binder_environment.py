@@ -48,8 +48,8 @@ class Binder(Lab):
     def build(self) -> None:
         self._copy_the_repository()
         python = re.findall(r"python=([\d.]+)", (self.root / "binder" / "environment.yml").read_text())[0]
-        lock = f"repo2docker/buildpacks/conda/environment.py-{python}-linux-64.lock"
-        self._create_from(distribution("jupyter-repo2docker").locate_file(lock).read_text().splitlines())
+        base = distribution("jupyter-repo2docker").locate_file(f"repo2docker/buildpacks/conda/environment.py-{python}")
+        self._create_from(Path(f"{base}-linux-64.lock"), Path(f"{base}.yml"))
         (self.prefix / "conda-meta" / "history").write_text("\n")
         self._step("micromamba", "env", "update", "-y", "-p", self.prefix, "--file", "binder/environment.yml")
         self._step("./binder/postBuild")
@@ -67,21 +67,19 @@ class Binder(Lab):
             (self.root / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(REPOSITORY / name, self.root / name)
 
-    def _create_from(self, locked: list[str]) -> None:
-        """Install the locked packages. A Python library that a mirror lacks comes from PyPI, in the same version."""
-        lock = self._folder / "environment.lock"
-        lock.write_text("\n".join(locked))
+    def _create_from(self, lock: Path, unlocked: Path) -> None:
+        """Install the locked packages. If a mirror lacks some, take the libraries of the unlocked file from PyPI."""
+        create = "micromamba", "create", "-y", "-p", self.prefix
         try:
-            self._step("micromamba", "create", "-y", "-p", self.prefix, "--file", lock)
+            self._step(*create, "--file", lock)
         except AssertionError as failure:
-            if (lacking := re.search(r"status: 404 \[(\S+/(\S+)-(\S+)-\S+)\]", str(failure))) is None:
+            if "status: 404" not in str(failure):
                 raise
-            address, name, version = lacking.groups()
-            if "/noarch/" not in address and f"\n{name}==" not in (REPOSITORY / "tests/locked.txt").read_text():
-                raise  # it may be no Python library
             shutil.rmtree(self.prefix, ignore_errors=True)
-            self._create_from([line for line in locked if not line.startswith(address)])
-            self._step("python", "-m", "pip", "install", "--no-deps", f"{name}=={version}")
+            wanted = re.findall(r"(?m)^- (?!jupyterhub)(\S+=\S+)", unlocked.read_text())
+            libraries = [each for each in wanted if "==" in each]
+            self._step(*create, "-c", "conda-forge", "pip", *(each for each in wanted if each not in libraries))
+            self._step("python", "-m", "pip", "install", *libraries)
 
     def _step(self, *command: str | Path) -> None:
         done = subprocess.run(command, cwd=self.root, env=self._surroundings(), capture_output=True)
