@@ -29,7 +29,11 @@ pytestmark = pytest.mark.systems
 
 PROMETHEUS = os.environ.get("PROMETHEUS", "prometheus")
 RULES = (files("streamweave_lab.ops") / "alerts" / "streamweave.rules.yml").read_text()
-EVERY = "300ms"
+EVERY = "1s"
+"""The interval and the timeout of a scrape. Up to ten servers share this process, and a scrape takes each 15 ms.
+
+If the scrapes come faster than a busy machine answers them, they queue up, and from then on every answer is too late.
+"""
 
 
 class Settings(sw.Config):
@@ -157,11 +161,11 @@ def impatient(rules: str) -> str:
 class Prometheus:
     """A Prometheus that scrapes `targets` very often. It does not store the metrics that match `without`."""
 
-    def __init__(self, folder: Path, targets: list[str], without: str = "nothing", every: str = EVERY) -> None:
+    def __init__(self, folder: Path, targets: list[str], without: str = "nothing") -> None:
         dropped = [{"source_labels": ["__name__"], "regex": without, "action": "drop"}]
         (folder / "rules.yml").write_text(impatient(RULES))
         (folder / "prometheus.yml").write_text(json.dumps({
-            "global": {"scrape_interval": every, "scrape_timeout": every, "evaluation_interval": every},
+            "global": {"scrape_interval": EVERY, "scrape_timeout": EVERY, "evaluation_interval": EVERY},
             "rule_files": ["rules.yml"],
             "scrape_configs": [
                 {"job_name": "weave", "static_configs": [{"targets": targets}], "metric_relabel_configs": dropped}
@@ -313,7 +317,8 @@ def test_a_cluster_in_trouble_fires_its_alerts_until_it_is_well_again(tmp_path: 
         (tmp_path / "hold").touch()
         stage.wait("a shard holds an item", (tmp_path / "held").exists)
         settings.write_text('schema_version = 1\nnote = "second"')
-        stage.start("streamweave-lab", "reload")
+        # A busy machine can take 30 s to start the command, and by then the held call hangs and the change is refused.
+        assert stage.http.post("/reload").status_code == 202
         until_firing("StreamweaveConfigSkew")
         (tmp_path / "hold").unlink()
         stage.until("all shards have the same version", lambda status: not status.cluster.config_skew)

@@ -42,7 +42,7 @@ def test_each_trouble_of_a_run_fires_one_alert_until_it_is_muted_and_a_mere_chan
         targets = [opened.enter_context(run.serve()).url.removeprefix("http://") for run in runs.values()]
         for run in runs.values():
             opened.callback(lambda run=run: run.ask("stop").result(60))
-        prometheus = opened.enter_context(closing(Prometheus(tmp_path, targets, every="1s")))
+        prometheus = opened.enter_context(closing(Prometheus(tmp_path, targets)))
         patiently(
             lambda: prometheus.query('streamweave_items_in_total{node_id="parse"} > 2500'), lambda seen: len(seen) == 4
         )
