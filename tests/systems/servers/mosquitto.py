@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 from contextlib import contextmanager, suppress
 
@@ -54,6 +55,13 @@ class Mosquitto(ServerProcess):
     def command(self):
         program = shutil.which("mosquitto", path=f"{os.environ['PATH']}:/usr/sbin") or "mosquitto"
         return [program, "-c", self.folder / "conf"]
+
+    def answers(self):
+        """Whether the broker's main loop runs. The port opens earlier, and a SIGTERM in between can get lost."""
+        with suppress(OSError), socket.create_connection(("127.0.0.1", self.port), PATIENCE) as probe:
+            probe.shutdown(socket.SHUT_WR)
+            return probe.recv(1) == b""  # only the main loop closes the other end
+        return False
 
     def restart(self, how=signal.SIGTERM, *, forget=False):
         """Stop and start. After SIGKILL, or with `forget`, the broker has lost sessions and retained messages."""
