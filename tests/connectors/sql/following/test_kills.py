@@ -39,11 +39,13 @@ NO_END = 10**12
 def steady_changes(url, rows):
     """Change the tables in a thread, also after a restart of the server. Shops have many orders, and change rarely."""
     random, has_ended = Random(1), Event()
+    # The change of a shop touches all its orders. So with more rows, a fixed rate would outrun the job for ever.
+    pause = 0.01 + rows / 20_000_000
 
     def change():
         while not has_ended.is_set():
             with suppress(psycopg.OperationalError), psycopg.connect(url, autocommit=True) as db:
-                while not has_ended.wait(0.01):
+                while not has_ended.wait(pause):
                     first = random.randrange(rows)
                     (statement,) = random.choices(CHANGES, [40, 40, 40, 40, 40, 1, 1])
                     db.execute(statement.format(first=first, last=first + 50, rows=rows))
@@ -120,7 +122,6 @@ def test_they_do_so_on_workers(shop, tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.alone  # with half a core, the job falls further behind the changes at each kill
 def test_they_do_so_for_a_million_rows_after_ten_kills_and_a_restart_of_the_server(shop, tmp_path):
     rows = int(os.environ.get("STREAMWEAVE_TEST_ROWS", "1000000"))
     check_kills(shop, tmp_path, rows=rows, in_copy=3, in_log=7, restarts=1)
